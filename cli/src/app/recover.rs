@@ -46,6 +46,12 @@ pub async fn recover(config: &Config, args: RecoverArgs) -> anyhow::Result<()> {
         OutputFormat::Json => print_json(&response)?,
     }
     let mut errors = response.errors;
+    let is_skipped = |application: &v1::RecoveredApplication| application.action() == Action::Skip;
+    if !args.dry_run && response.applications.iter().all(is_skipped) {
+        errors.extend(response.applications.iter().map(|application| {
+            format!("{} was skipped: {}", application.name, application.reason)
+        }));
+    }
     for application in response
         .applications
         .into_iter()

@@ -1,5 +1,7 @@
 //! Takes over the applications and the catalog that the storage has. Each step is safe to repeat.
 
+mod later;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,14 +15,15 @@ use weir_proto::v1::recovered_application::Action;
 
 use crate::application::Applications;
 use crate::application::{RequestError, follow_ended_job};
-use crate::checkpoint::unrecorded;
 use crate::raft::meta::version::CLUSTER_VERSION_3;
 use crate::storage::backup::content::{self, BackupExt as _};
 use crate::storage::backup::guard::{self, Check};
+use crate::storage::backup::journal::Journal;
 use crate::storage::backup::scan::{Found, Unreadable, scan};
 use crate::storage::backup::selection::{Selection, Wanted, select};
 use crate::storage::backup::{BackupError, lease};
 use crate::storage::files;
+use later::{LaterCheckpoints, active_job};
 
 /// A previous owner that still runs needs this long to notice, and to stop writing to sinks without transactions.
 const HANDOVER: Duration = lease::RENEWAL.saturating_add(Duration::from_secs(2));
@@ -50,37 +53,30 @@ pub async fn on_request(
         },
         id => Wanted::Cluster { id },
     };
-    let (selection, mut response) = survey(applications, wanted).await?;
+    let (selection, mut response) = survey(applications, wanted, request.dry_run).await?;
     let intent = Intent {
         caller,
         may_start: !request.no_start,
     };
     if request.dry_run {
         for found in &selection.applications {
-            let later = later_checkpoint(applications, found).await?;
+            let later = LaterCheckpoints::find(&applications.env.s3, found).await?;
             let backup = v1::Backup {
-                content: convert(
-                    applications,
-                    found,
-                    found.backup.clone(),
-                    later.as_ref(),
-                    intent,
-                ),
+                content: convert(applications, found, found.backup.clone(), &later, intent),
                 ..Default::default()
             };
-            response.applications.push(v1::RecoveredApplication {
+            let summary = v1::RecoveredApplication {
                 operation: None,
                 ..summary(found, &backup)
-            });
+            };
+            report(&mut response, found, summary, &later);
         }
     } else {
         check_lost(applications, &selection, &response.storage, |owner| {
             request.from_cluster.is_empty() && owner.name != applications.env.cluster_id
         })
         .await?;
-        response
-            .applications
-            .extend(take_over(applications, &selection, intent).await?);
+        take_over(applications, &selection, intent, &mut response).await?;
     }
     response
         .applications
@@ -100,11 +96,12 @@ pub(super) async fn automatically(applications: &Arc<Applications>) {
 }
 
 async fn recover_lost(applications: &Arc<Applications>) -> Result<(), RequestError> {
-    let (selection, response) = survey(
+    let (selection, mut response) = survey(
         applications,
         Wanted::Named {
             name: &applications.env.cluster_id,
         },
+        false,
     )
     .await?;
     check_lost(applications, &selection, &response.storage, |_| true).await?;
@@ -112,7 +109,7 @@ async fn recover_lost(applications: &Arc<Applications>) -> Result<(), RequestErr
         caller: "recovery",
         may_start: true,
     };
-    take_over(applications, &selection, intent).await?;
+    take_over(applications, &selection, intent, &mut response).await?;
     response.errors.first().map_or(Ok(()), |error| {
         Err(RequestError::Failed(Problem::new(
             ErrorCode::Internal,
@@ -157,6 +154,7 @@ async fn check_lost(
 async fn survey(
     applications: &Applications,
     wanted: Wanted<'_>,
+    is_dry_run: bool,
 ) -> Result<(Selection, v1::RecoverApplicationsResponse), RequestError> {
     let settled = tokio::time::timeout(SETTLE_TIMEOUT, settle(applications)).await;
     settled.map_err(|_| {
@@ -180,7 +178,17 @@ async fn survey(
             .await
             .map_err(BackupError::from)?;
         found.extend(scan.found);
-        for Unreadable { error, .. } in scan.unreadable {
+        for Unreadable { directory, error } in scan.unreadable {
+            if error.is_damage() && !is_dry_run {
+                let noted = async {
+                    Journal::open(&directory, &applications.env.s3)?
+                        .note_damage()
+                        .await
+                };
+                if let Err(error) = noted.await {
+                    tracing::warn!("failed to mark the damaged backup of {directory}: {error}");
+                }
+            }
             response.errors.push(if error.is_damage() {
                 format!("{error}; {DAMAGE_REMEDY}")
             } else {
@@ -247,10 +255,11 @@ async fn take_over(
     applications: &Arc<Applications>,
     selection: &Selection,
     intent: Intent<'_>,
-) -> Result<Vec<v1::RecoveredApplication>, RequestError> {
+    response: &mut v1::RecoverApplicationsResponse,
+) -> Result<(), RequestError> {
     let mut later_checkpoints = Vec::new();
     for found in &selection.applications {
-        later_checkpoints.push(later_checkpoint(applications, found).await?);
+        later_checkpoints.push(LaterCheckpoints::find(&applications.env.s3, found).await?);
     }
     for found in &selection.catalogs {
         merge_catalog(applications, found).await?;
@@ -272,10 +281,12 @@ async fn take_over(
     let (mut backups, mut summaries) = (Vec::new(), Vec::new());
     for (found, later) in selection.applications.iter().zip(later_checkpoints) {
         let backup = guard::seize(&applications.storage, &found.directory, |newest| {
-            convert(applications, found, newest, later.as_ref(), intent)
+            convert(applications, found, newest, &later, intent)
         })
         .await?;
-        summaries.push(summary(found, &backup));
+        let summary = summary(found, &backup);
+        report(response, found, summary.clone(), &later);
+        summaries.push(summary);
         backups.extend(backup.application().cloned());
     }
     if summaries
@@ -316,7 +327,7 @@ async fn take_over(
         let _ = follow_ended_job(applications, &summary.name).await;
         tracing::info!(application = %summary.name, "recovered from cluster {}", summary.cluster);
     }
-    Ok(summaries)
+    Ok(())
 }
 
 async fn propose(applications: &Applications, command: Command) -> Result<(), RequestError> {
@@ -357,30 +368,11 @@ async fn merge_catalog(applications: &Applications, found: &Found) -> Result<(),
     Ok(())
 }
 
-/// The job that ran when the backup was written.
-fn active_job(application: &mut v1::ApplicationBackup) -> Option<&mut v1::JobRecord> {
-    let state = application.record.as_ref()?.state();
-    let mut jobs = application.jobs.iter_mut();
-    jobs.find(|job| state.job_active && job.job_id == state.job_id)
-}
-
-/// A committed checkpoint that the backup lacks, because a later backup was damaged or not copied.
-async fn later_checkpoint(
-    applications: &Applications,
-    found: &Found,
-) -> Result<Option<v1::CheckpointInfo>, BackupError> {
-    let mut application = found.relocated().unwrap_or_default();
-    match active_job(&mut application) {
-        Some(job) => Ok(unrecorded::find(&applications.env.s3, job).await?),
-        None => Ok(None),
-    }
-}
-
 fn convert(
     applications: &Applications,
     found: &Found,
     newest: v1::Backup,
-    later: Option<&v1::CheckpointInfo>,
+    later: &LaterCheckpoints,
     intent: Intent<'_>,
 ) -> Option<Content> {
     let mut application = newest.application()?.clone();
@@ -390,18 +382,39 @@ fn convert(
         return newest.content;
     }
     // An owner that is alive has backed up its later checkpoints by now.
-    if newest == found.backup
-        && let Some(job) = active_job(&mut application)
-    {
-        job.checkpoints.extend(later.cloned());
+    let is_unchanged = newest == found.backup;
+    if is_unchanged && let Some(job) = active_job(&mut application) {
+        job.checkpoints.extend(later.completed.clone());
     }
+    let is_uncertain = is_unchanged && later.uncertain.is_some();
     application.record = Some(reconcile::recovered(
         application.record.as_ref()?,
-        intent.may_start && !found.is_copy(),
+        intent.may_start && !found.is_copy() && !is_uncertain,
         intent.caller,
         applications.env.clock.now_ms(),
     ));
     Some(Content::Application(application))
+}
+
+/// An application that should have resumed, and needs a decision instead, is an error.
+fn report(
+    response: &mut v1::RecoverApplicationsResponse,
+    found: &Found,
+    mut summary: v1::RecoveredApplication,
+    later: &LaterCheckpoints,
+) {
+    if let Some(advice) = later.advice(&summary) {
+        if found.is_copy() {
+            summary.reason = format!("{}; {advice}", summary.reason);
+        } else {
+            let name = &summary.name;
+            response
+                .errors
+                .push(format!("{name} stays stopped: {advice}"));
+            summary.reason = "its latest state is uncertain".to_owned();
+        }
+    }
+    response.applications.push(summary);
 }
 
 fn summary(found: &Found, recovered: &v1::Backup) -> v1::RecoveredApplication {

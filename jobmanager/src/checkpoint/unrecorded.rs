@@ -1,4 +1,4 @@
-//! Finds committed checkpoints that a job's record lacks, as after a lost log entry or backup, or in a copy of a running application.
+//! Finds checkpoints that a job's record lacks, as after a lost log entry or backup, or in a copy of a running application.
 
 use weir_common::config::S3Config;
 use weir_proto::v1;
@@ -8,36 +8,60 @@ use weir_snapshot::{SnapshotError, Store};
 use super::storage::{base_of, place_of, totals};
 use crate::raft::meta::view::newest_checkpoint_id;
 
-/// The newest intact one. Starting from the recorded checkpoint instead would repeat output.
-pub async fn find(
-    s3: &S3Config,
-    job: &v1::JobRecord,
-) -> Result<Option<v1::CheckpointInfo>, SnapshotError> {
+/// The intact checkpoints after the recorded ones.
+#[derive(Debug, Default, PartialEq)]
+pub struct Unrecorded {
+    /// The newest that is known to have completed. Starting from the recorded one would repeat output.
+    pub completed: Option<v1::CheckpointInfo>,
+    /// A later one without a commit marker. Its commit may have begun, or it may never have completed.
+    pub unconfirmed: Option<v1::CheckpointInfo>,
+    /// The recorded checkpoint was deleted, so a later one has completed.
+    pub is_record_outdated: bool,
+}
+
+pub async fn find(s3: &S3Config, job: &v1::JobRecord) -> Result<Unrecorded, SnapshotError> {
     let job_id = job.job_id.parse().ok();
     let base = job_id.map_or_else(String::new, |id| base_of(&job.checkpoint_directory, &id));
+    let mut found = Unrecorded::default();
     if base.is_empty() {
-        return Ok(None);
+        return Ok(found);
     }
     let store = Store::open(&base, s3)?;
     let mut candidates = recovery::candidates(&store).await?;
+    let recorded = job.checkpoints.last().filter(|last| !last.savepoint);
+    found.is_record_outdated = recorded.is_some_and(|recorded| {
+        let mut ids = candidates.iter().map(|candidate| candidate.checkpoint.0);
+        !ids.any(|id| id == recorded.checkpoint_id)
+    });
     candidates.retain(|candidate| candidate.checkpoint.0 > newest_checkpoint_id(job));
-    for candidate in candidates {
-        match recovery::examine(&store, &candidate, Verify::Sizes).await {
-            Ok(manifest) if manifest.commit_status() == v1::CommitStatus::Confirmed => {
-                let checkpoint_id = candidate.checkpoint.0;
-                return Ok(Some(v1::CheckpointInfo {
-                    checkpoint_id,
-                    path: place_of(&base, "", checkpoint_id).folder,
-                    completed_ms: manifest.created_ms,
-                    state_bytes: totals(&manifest.operators).state_bytes,
-                    ..Default::default()
-                }));
-            }
-            Err(error) if !error.is_damage() => return Err(error),
-            _ => {}
+    for candidate in &candidates {
+        let manifest = match recovery::examine(&store, candidate, Verify::Sizes).await {
+            Err(error) if error.is_damage() => continue,
+            manifest => manifest?,
+        };
+        let checkpoint_id = candidate.checkpoint.0;
+        let checkpoint = v1::CheckpointInfo {
+            checkpoint_id,
+            path: place_of(&base, "", checkpoint_id).folder,
+            completed_ms: manifest.created_ms,
+            state_bytes: totals(&manifest.operators).state_bytes,
+            ..Default::default()
+        };
+        let has_completed = match manifest.commit_status() {
+            v1::CommitStatus::Confirmed => true,
+            v1::CommitStatus::Unconfirmed => found.is_record_outdated && candidates.len() == 1,
+            // Without transactions, any intact checkpoint is as good as a completed one.
+            v1::CommitStatus::Unspecified => found.is_record_outdated,
+        };
+        if has_completed {
+            found.completed = Some(checkpoint);
+            break;
+        }
+        if manifest.commit_status() == v1::CommitStatus::Unconfirmed {
+            found.unconfirmed.get_or_insert(checkpoint);
         }
     }
-    Ok(None)
+    Ok(found)
 }
 
 #[cfg(test)]
@@ -48,14 +72,15 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn only_a_newer_checkpoint_that_is_committed_and_intact_is_found() {
+    async fn a_newer_checkpoint_has_completed_if_it_is_committed_or_has_replaced_the_recorded_one()
+    {
         let (dir, s3) = (tempfile::tempdir().unwrap(), S3Config::default());
         let mut job = v1::JobRecord {
             job_id: "a".repeat(32),
             checkpoint_directory: dir.path().to_str().unwrap().to_owned(),
             ..Default::default()
         };
-        assert_eq!(find(&s3, &job).await.unwrap(), None);
+        assert_eq!(find(&s3, &job).await.unwrap(), Unrecorded::default());
 
         let base = format!("{}/{}", job.checkpoint_directory, job.job_id);
         let store = Store::open(&base, &s3).unwrap();
@@ -78,9 +103,20 @@ mod tests {
         }
         store.put("chk-3/_metadata", "cut".into()).await.unwrap();
 
-        let found = find(&s3, &job).await.unwrap().unwrap();
-        assert_eq!(found.path, format!("{base}/chk-2"));
-        job.checkpoints.push(found);
-        assert_eq!(find(&s3, &job).await.unwrap(), None);
+        let ids = |found: &Unrecorded| {
+            [&found.completed, &found.unconfirmed]
+                .map(|checkpoint| Some(checkpoint.as_ref()?.checkpoint_id))
+        };
+        let found = find(&s3, &job).await.unwrap();
+        assert_eq!(ids(&found), [Some(2), Some(4)]);
+        job.checkpoints.extend(found.completed);
+        assert_eq!(job.checkpoints[0].path, format!("{base}/chk-2"));
+        assert_eq!(ids(&find(&s3, &job).await.unwrap()), [None, Some(4)]);
+
+        // The damaged one could be what has replaced it.
+        std::fs::remove_dir_all(format!("{base}/chk-2")).unwrap();
+        assert_eq!(ids(&find(&s3, &job).await.unwrap()), [None, Some(4)]);
+        std::fs::remove_dir_all(format!("{base}/chk-3")).unwrap();
+        assert_eq!(ids(&find(&s3, &job).await.unwrap()), [Some(4), None]);
     }
 }

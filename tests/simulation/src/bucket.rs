@@ -43,7 +43,7 @@ impl Bucket {
         std::mem::take(&mut self.has_deleted)
     }
 
-    fn insert(&mut self, url: String, content: Bytes) {
+    pub fn insert(&mut self, url: String, content: Bytes) {
         self.objects.insert(
             url,
             Object {

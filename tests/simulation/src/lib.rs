@@ -1,5 +1,6 @@
 //! Deterministic simulation of the control plane. See README.md.
 
+mod backups;
 mod bucket;
 mod disasters;
 mod disk;

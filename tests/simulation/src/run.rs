@@ -12,7 +12,7 @@ use weir_common::clock::Clock;
 use crate::site::Site;
 use crate::user::User;
 use crate::world::{Power, eventually, pause, world};
-use crate::{bucket, disasters, faults, network, snapshots};
+use crate::{backups, bucket, disasters, faults, network, snapshots};
 
 const TICK: Duration = Duration::from_millis(10);
 const TIME_LIMIT: Duration = Duration::from_secs(3600);
@@ -51,8 +51,8 @@ fn simulate(seed: u64) -> Result<()> {
         .max_message_latency(Duration::from_millis(random_range(10..60)))
         .tcp_capacity(1 << 16)
         .build();
-    simulation.client("user", async {
-        scenario()
+    simulation.client("user", async move {
+        scenario(seed)
             .await
             .map_err(|error| format!("{error:#}").into())
     });
@@ -83,7 +83,15 @@ fn simulate(seed: u64) -> Result<()> {
     }
 }
 
-async fn scenario() -> Result<()> {
+async fn scenario(seed: u64) -> Result<()> {
+    match seed % 50 {
+        20 => backups::damaged().await,
+        21 => backups::outdated().await,
+        _ => random_faults().await,
+    }
+}
+
+async fn random_faults() -> Result<()> {
     Site {
         number: 1,
         size: if random_bool(0.5) { 3 } else { 1 },

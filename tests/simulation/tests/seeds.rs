@@ -23,6 +23,10 @@ fn main() -> anyhow::Result<ExitCode> {
     };
     let trials = vec![
         trial("the_invariants_hold", the_invariants_hold),
+        trial(
+            "a_recovery_from_an_older_backup_repeats_nothing",
+            a_recovery_from_an_older_backup_repeats_nothing,
+        ),
         trial("a_seed_replays_exactly", a_seed_replays_exactly),
     ];
     Ok(libtest_mimic::run(&Arguments::from_args(), trials).exit_code())
@@ -59,6 +63,12 @@ fn the_invariants_hold() {
         if deadline.is_some_and(|deadline| uptime_seconds() >= deadline) {
             break;
         }
+    }
+}
+
+fn a_recovery_from_an_older_backup_repeats_nothing() {
+    for first in ["20", "70", "120"] {
+        simulate(&["search", first, "2"]);
     }
 }
 

@@ -141,7 +141,9 @@ fn a_previous_owner_that_is_alive_is_fenced() {
     old.app(&["delete", "app"]).fine();
     old.deploy("other", IDLE, "").fine();
 
-    assert_eq!(recover(&new, &[]), ["other skip"]);
+    assert_eq!(recover(&new, &["--dry-run"]), ["other skip"]);
+    new.weir(&["recover"])
+        .refuses(&["other was skipped", "--from-cluster"]);
     new.app(&[
         "export-snapshot",
         "app",

@@ -81,6 +81,24 @@ impl Journal {
         Ok(true)
     }
 
+    /// Leaves a trace of the newest backup, which is damaged and which the user may delete.
+    pub async fn note_damage(&self) -> Result<(), SnapshotError> {
+        match self.sequences().await?.pop() {
+            Some(sequence) => self
+                .0
+                .put(&damage_note(sequence), Bytes::new())
+                .await
+                .map(drop),
+            None => Ok(()),
+        }
+    }
+
+    /// Whether a damaged backup after the newest one was deleted.
+    pub async fn has_lost_newest(&self) -> Result<bool, SnapshotError> {
+        let newest = self.sequences().await?.pop().unwrap_or(0);
+        self.0.exists(&damage_note(newest.saturating_add(1))).await
+    }
+
     async fn sequences(&self) -> Result<Vec<u64>, SnapshotError> {
         let files = self.0.list("").await?;
         let numbered = files.iter().filter_map(|file| {
@@ -95,6 +113,10 @@ impl Journal {
 
 fn file_name(sequence: u64) -> String {
     format!("{sequence:020}")
+}
+
+fn damage_note(sequence: u64) -> String {
+    format!("damaged-{sequence}")
 }
 
 pub fn encode(backup: &v1::Backup) -> Bytes {

@@ -7,7 +7,7 @@ pub mod borrowers;
 pub mod content;
 mod error;
 pub mod guard;
-mod journal;
+pub mod journal;
 pub mod lease;
 pub mod scan;
 pub mod selection;

@@ -69,6 +69,19 @@ impl User {
         Ok(())
     }
 
+    /// For state that must continue the output exactly.
+    pub async fn start_from(&self, path: &str) -> Result<()> {
+        let restore = v1::Restore {
+            kind: Kind::Savepoint.into(),
+            source: path.to_owned(),
+            ..Default::default()
+        };
+        let application = &self.application;
+        application
+            .succeeds(application.start(restore).await?)
+            .await
+    }
+
     async fn act(&mut self) -> Result<()> {
         if self.creation.is_none() {
             return self.replace().await;

@@ -105,7 +105,7 @@ impl User {
         .await
     }
 
-    pub(super) async fn until_output(&self) -> Result<()> {
+    pub async fn until_output(&self) -> Result<()> {
         let (name, first) = (self.application.name.as_str(), world().ledger.next_id());
         eventually("new output is committed", async || {
             ensure!(

@@ -1,0 +1,61 @@
+//! Decides where a recovered application continues if its backup is older than its checkpoints.
+
+use weir_application::reconcile::RecordExt as _;
+use weir_common::config::S3Config;
+use weir_proto::v1;
+use weir_proto::v1::recovered_application::Action;
+
+use crate::checkpoint::unrecorded;
+use crate::storage::backup::BackupError;
+use crate::storage::backup::journal::Journal;
+use crate::storage::backup::scan::Found;
+
+/// The checkpoints that a backup lacks, because a later one was damaged or not copied.
+#[derive(Default)]
+pub struct LaterCheckpoints {
+    pub completed: Option<v1::CheckpointInfo>,
+    /// Its output may be committed, so the user must choose the state.
+    pub uncertain: Option<v1::CheckpointInfo>,
+}
+
+impl LaterCheckpoints {
+    pub async fn find(s3: &S3Config, found: &Found) -> Result<Self, BackupError> {
+        let mut application = found.relocated().unwrap_or_default();
+        let Some(job) = active_job(&mut application) else {
+            return Ok(Self::default());
+        };
+        let later = unrecorded::find(s3, job).await?;
+        // No commit begins before the backup has its checkpoint, so the newest backup decides.
+        let is_uncertain = later.unconfirmed.is_some()
+            && (found.is_copy()
+                || later.is_record_outdated
+                || later.completed.is_some()
+                || Journal::open(&found.directory, s3)?
+                    .has_lost_newest()
+                    .await?);
+        Ok(Self {
+            completed: later.completed,
+            uncertain: later.unconfirmed.filter(|_| is_uncertain),
+        })
+    }
+
+    /// `None` unless the recovered application is stopped before the uncertain checkpoint.
+    pub fn advice(&self, recovered: &v1::RecoveredApplication) -> Option<String> {
+        let uncertain = self.uncertain.as_ref().filter(|uncertain| {
+            recovered.action() == Action::StayStopped
+                && recovered.state_created_ms < uncertain.completed_ms
+        })?;
+        let (application, path) = (&recovered.name, &uncertain.path);
+        Some(format!(
+            "the output of a later checkpoint than that of its backup may be committed; to repeat none \
+             of it, run `weir app start {application} --from-savepoint {path}`"
+        ))
+    }
+}
+
+/// The job that ran when the backup was written.
+pub fn active_job(application: &mut v1::ApplicationBackup) -> Option<&mut v1::JobRecord> {
+    let state = application.record.as_ref()?.state();
+    let mut jobs = application.jobs.iter_mut();
+    jobs.find(|job| state.job_active && job.job_id == state.job_id)
+}
