@@ -64,10 +64,8 @@ final class Partitions {
   private static final String IS_EARLIER_COMMAND = "writer = ?::xid AND command < ?::bigint";
   private static final String IS_OTHER_WRITER = "NOT writer = ?::xid";
 
-  /** It shares the numbering of commands with its parent, and gets its ID soon after that. */
-  private static final String MAY_BE_SUBTRANSACTION =
-      "command > ?::bigint AND command < ?::bigint AND age(?::xid) - age(writer) BETWEEN 0 AND"
-          + " 10000";
+  /** A subtransaction shares the numbering of commands with its parent. */
+  private static final String MAY_BE_SUBTRANSACTION = "command > ?::bigint AND command < ?::bigint";
 
   private final Catalog catalog;
   private final Captured parent;
@@ -184,7 +182,7 @@ final class Partitions {
     }
     if (creation.isPresent()) {
       // Only subtransactions could see the table.
-      return hasRow(oid, 1, MAY_BE_SUBTRANSACTION, creation.get(), command, transaction);
+      return hasRow(oid, 1, MAY_BE_SUBTRANSACTION, creation.get(), command);
     }
     boolean isFirstCommand = command.equals("0");
     return hasRow(oid, SAMPLE_ROWS, isFirstCommand ? IS_OLDER : IS_OTHER_WRITER, transaction);
