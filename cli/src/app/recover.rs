@@ -47,10 +47,11 @@ pub async fn recover(config: &Config, args: RecoverArgs) -> anyhow::Result<()> {
     }
     let mut errors = response.errors;
     let is_skipped = |application: &v1::RecoveredApplication| application.action() == Action::Skip;
-    if !args.dry_run && response.applications.iter().all(is_skipped) {
-        errors.extend(response.applications.iter().map(|application| {
-            format!("{} was skipped: {}", application.name, application.reason)
-        }));
+    let has_only_skipped = !response.applications.is_empty()
+        && response.applications.iter().all(is_skipped)
+        && response.catalog_entries == 0;
+    if has_only_skipped && !args.dry_run {
+        errors.push("every application was skipped, so nothing was recovered".to_owned());
     }
     for application in response
         .applications

@@ -69,7 +69,7 @@ pub async fn on_request(
                 operation: None,
                 ..summary(found, &backup)
             };
-            report(&mut response, found, summary, &later);
+            report(&mut response, found, summary, later.advice(found, &backup));
         }
     } else {
         check_lost(applications, &selection, &response.storage, |owner| {
@@ -110,12 +110,11 @@ async fn recover_lost(applications: &Arc<Applications>) -> Result<(), RequestErr
         may_start: true,
     };
     take_over(applications, &selection, intent, &mut response).await?;
-    response.errors.first().map_or(Ok(()), |error| {
-        Err(RequestError::Failed(Problem::new(
-            ErrorCode::Internal,
-            error,
-        )))
-    })
+    if response.errors.is_empty() {
+        return Ok(());
+    }
+    let incomplete = Problem::new(ErrorCode::Internal, response.errors.join("\n"));
+    Err(RequestError::Failed(incomplete))
 }
 
 /// Fails if the selected cluster is alive and may be a mere neighbor in the bucket.
@@ -179,21 +178,26 @@ async fn survey(
             .map_err(BackupError::from)?;
         found.extend(scan.found);
         for Unreadable { directory, error } in scan.unreadable {
-            if error.is_damage() && !is_dry_run {
-                let noted = async {
-                    Journal::open(&directory, &applications.env.s3)?
-                        .note_damage()
-                        .await
-                };
-                if let Err(error) = noted.await {
-                    tracing::warn!("failed to mark the damaged backup of {directory}: {error}");
-                }
+            if !error.is_damage() {
+                response.errors.push(error.to_string());
+                continue;
             }
-            response.errors.push(if error.is_damage() {
-                format!("{error}; {DAMAGE_REMEDY}")
+            let note = async {
+                Journal::open(&directory, &applications.env.s3)?
+                    .note_damage()
+                    .await
+            };
+            let caution = if is_dry_run {
+                "; delete nothing before a recovery without --dry-run has recorded the damage"
+                    .to_owned()
+            } else if let Err(failure) = note.await {
+                format!("; delete nothing yet, because the damage could not be recorded: {failure}")
             } else {
-                error.to_string()
-            });
+                String::new()
+            };
+            response
+                .errors
+                .push(format!("{error}; {DAMAGE_REMEDY}{caution}"));
         }
     }
     let selection = select(&applications.term.view(), found, wanted);
@@ -285,7 +289,12 @@ async fn take_over(
         })
         .await?;
         let summary = summary(found, &backup);
-        report(response, found, summary.clone(), &later);
+        report(
+            response,
+            found,
+            summary.clone(),
+            later.advice(found, &backup),
+        );
         summaries.push(summary);
         backups.extend(backup.application().cloned());
     }
@@ -393,6 +402,10 @@ fn convert(
         intent.caller,
         applications.env.clock.now_ms(),
     ));
+    // The original of a copy may have aborted that checkpoint since.
+    if is_uncertain && !found.is_copy() {
+        later.choose_for_next_start(application.record.as_mut()?);
+    }
     Some(Content::Application(application))
 }
 
@@ -401,9 +414,9 @@ fn report(
     response: &mut v1::RecoverApplicationsResponse,
     found: &Found,
     mut summary: v1::RecoveredApplication,
-    later: &LaterCheckpoints,
+    advice: Option<String>,
 ) {
-    if let Some(advice) = later.advice(&summary) {
+    if let Some(advice) = advice {
         if found.is_copy() {
             summary.reason = format!("{}; {advice}", summary.reason);
         } else {
@@ -411,7 +424,7 @@ fn report(
             response
                 .errors
                 .push(format!("{name} stays stopped: {advice}"));
-            summary.reason = "its latest state is uncertain".to_owned();
+            summary.reason = advice;
         }
     }
     response.applications.push(summary);

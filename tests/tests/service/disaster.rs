@@ -143,7 +143,7 @@ fn a_previous_owner_that_is_alive_is_fenced() {
 
     assert_eq!(recover(&new, &["--dry-run"]), ["other skip"]);
     new.weir(&["recover"])
-        .refuses(&["other was skipped", "--from-cluster"]);
+        .refuses(&["every application was skipped"]);
     new.app(&[
         "export-snapshot",
         "app",

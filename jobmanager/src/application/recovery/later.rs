@@ -3,10 +3,10 @@
 use weir_application::reconcile::RecordExt as _;
 use weir_common::config::S3Config;
 use weir_proto::v1;
-use weir_proto::v1::recovered_application::Action;
 
 use crate::checkpoint::unrecorded;
 use crate::storage::backup::BackupError;
+use crate::storage::backup::content::BackupExt as _;
 use crate::storage::backup::journal::Journal;
 use crate::storage::backup::scan::Found;
 
@@ -39,13 +39,25 @@ impl LaterCheckpoints {
         })
     }
 
-    /// `None` unless the recovered application is stopped before the uncertain checkpoint.
-    pub fn advice(&self, recovered: &v1::RecoveredApplication) -> Option<String> {
-        let uncertain = self.uncertain.as_ref().filter(|uncertain| {
-            recovered.action() == Action::StayStopped
-                && recovered.state_created_ms < uncertain.completed_ms
-        })?;
-        let (application, path) = (&recovered.name, &uncertain.path);
+    /// Lets the next start continue from the uncertain checkpoint, also if nobody has read the advice.
+    pub fn choose_for_next_start(&self, record: &mut v1::ApplicationRecord) {
+        if let Some(uncertain) = &self.uncertain {
+            record.state.get_or_insert_default().pending_restore = Some(v1::Restore {
+                kind: v1::restore::Kind::Savepoint.into(),
+                source: uncertain.path.clone(),
+                ..Default::default()
+            });
+        }
+    }
+
+    /// `None` unless the recovered application waits for a decision about the uncertain checkpoint.
+    pub fn advice(&self, found: &Found, recovered: &v1::Backup) -> Option<String> {
+        let (path, record) = (&self.uncertain.as_ref()?.path, recovered.record()?);
+        let chosen = record.state().pending_restore.as_ref();
+        if !found.is_copy() && chosen.is_none_or(|restore| restore.source != *path) {
+            return None;
+        }
+        let application = &record.name;
         Some(format!(
             "the output of a later checkpoint than that of its backup may be committed; to repeat none \
              of it, run `weir app start {application} --from-savepoint {path}`"

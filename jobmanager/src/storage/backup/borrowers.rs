@@ -64,7 +64,7 @@ pub async fn references(
         match read {
             Ok(applications) => (survey.number, survey.applications) = (number, applications),
             Err(error) if is_shared => {
-                tracing::debug!("failed to look for the applications of other clusters: {error}");
+                tracing::warn!("failed to look for the applications of other clusters: {error}");
             }
             Err(error) => return Err(error),
         }

@@ -20,6 +20,7 @@ use crate::spec::SpecExt as _;
 /// Requests the update after profiles were configured or removed.
 pub(super) const REQUESTER: &str = "profiles";
 const RETRY_MS: i64 = 300_000;
+const BEGUN_MOVES_MAX: usize = 32;
 
 impl Draft {
     /// Where new checkpoints and snapshots go.
@@ -107,8 +108,11 @@ impl Pass<'_> {
         if self.draft.state.profile == profile {
             return;
         }
-        for snapshot in self.draft.snapshots.clone() {
-            self.abandon_move(&snapshot.path);
+        // They move in this order, one at a time, and only failed copies are passed over.
+        let paths = self.draft.snapshots.iter().map(|snapshot| &snapshot.path);
+        let unmoved = paths.filter(|path| self.draft.is_in_former_home(path));
+        for path in Vec::from_iter(unmoved.take(BEGUN_MOVES_MAX).cloned()) {
+            self.abandon_move(&path);
         }
         let former_code = layout::code(&self.draft.home());
         let state = &mut self.draft.state;
