@@ -117,6 +117,7 @@ fn code_of(refusal: &Refusal) -> Code {
         | Refusal::WrongStatus { .. }
         | Refusal::NotRunning(_)
         | Refusal::AlreadyRunning(_)
+        | Refusal::UncertainCheckpoint { .. }
         | Refusal::SnapshotNotReady(_)
         | Refusal::SnapshotInUse(_) => Code::FailedPrecondition,
     }

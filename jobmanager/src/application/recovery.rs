@@ -404,7 +404,7 @@ fn convert(
     ));
     // The original of a copy may have aborted that checkpoint since.
     if is_uncertain && !found.is_copy() {
-        later.choose_for_next_start(application.record.as_mut()?);
+        later.require_choice(application.record.as_mut()?);
     }
     Some(Content::Application(application))
 }

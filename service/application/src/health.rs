@@ -26,6 +26,8 @@ use restarts::Restarts;
 use watermarks::Watermarks;
 use wording::{Deployment, duration};
 
+use crate::reconcile::{choice_of_state, uncertain_checkpoint};
+
 /// Starting a task manager, or a single restart, normally takes less than this.
 const CAPACITY_AFTER_MS: i64 = 3_000;
 const NOT_RUNNING_AFTER_MS: i64 = 10_000;
@@ -146,6 +148,13 @@ impl HealthTracker {
 /// The health of an application that has no active job.
 pub fn without_job(application: &str, state: &v1::ApplicationState) -> ApplicationHealth {
     let start = format!("`weir app start {application}`");
+    if let Some(uncertain) = uncertain_checkpoint(state).filter(|_| state.queue.is_empty()) {
+        return health(
+            Condition::NotRunning,
+            "the recovery could not tell whether the last checkpoint has completed",
+            choice_of_state(uncertain, state.resume.as_ref()),
+        );
+    }
     match state.ending() {
         _ if !state.queue.is_empty() => {
             health(Condition::NotRunning, "an operation is in progress", "")

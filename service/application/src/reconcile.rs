@@ -34,6 +34,7 @@ mod schedule;
 mod stop;
 mod stored_plan;
 mod switch;
+mod uncertain;
 mod versions;
 mod world;
 
@@ -52,6 +53,7 @@ pub use repair::REPAIR_GRAPH_VERSION;
 pub use request::{Command, Deploy, Refusal, Request};
 pub use rollback::{rollback_default, undo_choice_of_state};
 pub use stored_plan::stored_plan_refusal;
+pub use uncertain::{choice_of_state, set_uncertain_checkpoint, uncertain_checkpoint};
 use world::Pass;
 pub use world::{Decision, Effect, Limits, Observation, Outcome, PlannedVersion, Round};
 

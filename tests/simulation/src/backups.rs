@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use anyhow::{Context as _, Result, ensure};
 use bytes::Bytes;
-use rand::random_bool;
 use weir_proto::v1;
 
 use crate::site::{Site, switch};
@@ -108,14 +107,13 @@ async fn recover() -> Result<v1::RecoverApplicationsResponse> {
     Ok(response)
 }
 
-/// Follows the advice of the recovery, or just starts the application. The oracle has not been told of a choice, so nothing may repeat.
+/// Follows the advice of the recovery. The oracle has not been told of a choice, so nothing may repeat.
 async fn resume(user: &User) -> Result<()> {
     if let Some(error) = recover().await?.errors.pop() {
         let (_, rest) = error
             .split_once("--from-savepoint ")
             .context(error.clone())?;
-        let path = random_bool(0.5).then(|| rest.trim_end_matches('`'));
-        user.start_from(path).await?;
+        user.start_from(rest.trim_end_matches('`')).await?;
     }
     user.until_output().await?;
     user.until_output().await

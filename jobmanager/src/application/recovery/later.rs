@@ -1,6 +1,6 @@
 //! Decides where a recovered application continues if its backup is older than its checkpoints.
 
-use weir_application::reconcile::RecordExt as _;
+use weir_application::reconcile::{RecordExt as _, set_uncertain_checkpoint, uncertain_checkpoint};
 use weir_common::config::S3Config;
 use weir_proto::v1;
 
@@ -39,28 +39,23 @@ impl LaterCheckpoints {
         })
     }
 
-    /// Lets the next start continue from the uncertain checkpoint, also if nobody has read the advice.
-    pub fn choose_for_next_start(&self, record: &mut v1::ApplicationRecord) {
+    /// Refuses a start that names no state, also if nobody has read the advice.
+    pub fn require_choice(&self, record: &mut v1::ApplicationRecord) {
         if let Some(uncertain) = &self.uncertain {
-            record.state.get_or_insert_default().pending_restore = Some(v1::Restore {
-                kind: v1::restore::Kind::Savepoint.into(),
-                source: uncertain.path.clone(),
-                ..Default::default()
-            });
+            set_uncertain_checkpoint(record.state.get_or_insert_default(), &uncertain.path);
         }
     }
 
     /// `None` unless the recovered application waits for a decision about the uncertain checkpoint.
     pub fn advice(&self, found: &Found, recovered: &v1::Backup) -> Option<String> {
         let (path, record) = (&self.uncertain.as_ref()?.path, recovered.record()?);
-        let chosen = record.state().pending_restore.as_ref();
-        if !found.is_copy() && chosen.is_none_or(|restore| restore.source != *path) {
+        if !found.is_copy() && uncertain_checkpoint(record.state()) != Some(path) {
             return None;
         }
         let application = &record.name;
         Some(format!(
-            "the output of a later checkpoint than that of its backup may be committed; to repeat none \
-             of it, run `weir app start {application} --from-savepoint {path}`"
+            "the output of a later checkpoint than that of its backup may be committed; if the sinks \
+             have it, run `weir app start {application} --from-savepoint {path}`"
         ))
     }
 }

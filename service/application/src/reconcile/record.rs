@@ -8,6 +8,7 @@ use weir_proto::v1::application_operation::Kind;
 use weir_proto::v1::application_snapshot::Status as SnapshotStatus;
 use weir_proto::v1::restore::Kind as RestoreKind;
 
+use super::uncertain::{choice_of_state, uncertain_checkpoint};
 use super::{Refusal, layout};
 use crate::spec::SpecExt as _;
 
@@ -269,7 +270,7 @@ pub(super) fn start_locations<'a>(
     let chosen = queued
         .chain(&state.pending_restore)
         .filter_map(|restore| match restore.kind() {
-            RestoreKind::Savepoint => Some(&restore.source),
+            RestoreKind::Savepoint if !restore.source.is_empty() => Some(&restore.source),
             RestoreKind::StandaloneSnapshot => Some(&restore.resolved_path),
             RestoreKind::Snapshot => snapshots
                 .iter()
@@ -287,6 +288,7 @@ pub(super) fn start_locations<'a>(
         .chain(chosen)
         .chain(copied)
         .map(String::as_str)
+        .chain(uncertain_checkpoint(state))
 }
 
 /// Whether an operation of this kind may start, stop or rescale the job.
@@ -346,6 +348,10 @@ pub(super) fn resolve(
     requested: &v1::Restore,
     job: Option<&v1::JobRecord>,
 ) -> Result<Option<v1::RestorePoint>, Refusal> {
+    if let Some(uncertain) = uncertain_checkpoint(state).filter(|_| is_latest(requested)) {
+        let choice = choice_of_state(uncertain, latest(state, job).as_ref());
+        return Err(Refusal::UncertainCheckpoint { choice });
+    }
     let restore = chosen(state, requested);
     let mut point = match restore.kind() {
         RestoreKind::Unspecified | RestoreKind::Latest => latest(state, job),

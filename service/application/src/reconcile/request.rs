@@ -194,6 +194,8 @@ pub enum Refusal {
          the application has completed a checkpoint"
     )]
     SnapshotInUse(String),
+    #[error("the recovery could not tell whether the last checkpoint has completed; {choice}")]
+    UncertainCheckpoint { choice: String },
     #[error("the application has reached the limit of {0} named snapshots; delete some first")]
     TooManySnapshots(usize),
     #[error("{0}")]
@@ -219,6 +221,7 @@ impl Refusal {
             | Self::BackfillSwitching(_)
             | Self::WrongStatus { .. }
             | Self::NotRunning(_)
+            | Self::UncertainCheckpoint { .. }
             | Self::AlreadyRunning(_) => ErrorCode::WrongStatus,
             Self::Busy(_) => ErrorCode::Busy,
             Self::VersionMismatch { .. } => ErrorCode::WrongVersion,

@@ -47,7 +47,7 @@ pub fn undo_choice_of_state(state: &mut v1::ApplicationState) {
             ..point
         });
     }
-    if state.resume.is_some() {
+    if state.resume.is_some() && super::uncertain_checkpoint(state).is_none() {
         state.pending_restore = None;
     }
 }

@@ -1,6 +1,9 @@
 //! A cluster loses an application, and another recovers it.
 
-use weir_application::reconcile::{Command, RecordExt as _, Refusal, relocate};
+use weir_application::reconcile::{
+    Command, RecordExt as _, Refusal, relocate, set_uncertain_checkpoint,
+};
+use weir_proto::v1::restore::Kind;
 use weir_proto::v1::{self, ApplicationStatus};
 
 use crate::backfill::backfill;
@@ -38,6 +41,34 @@ fn a_recovery_resumes_what_was_running_with_exact_output() {
         world.run_until(|world| !runs || world.outside.committed > before);
         assert_eq!(world.outside.inexact, 0);
     }
+}
+
+#[test]
+fn after_an_uncertain_recovery_a_start_must_name_its_state() {
+    let mut world = World::running(0);
+    world.run_until(|world| world.outside.committed > 0);
+    world.recover(false);
+    let uncertain = "s3://bucket/chk-99";
+    let state = world.record.as_mut().unwrap().state.as_mut().unwrap();
+    set_uncertain_checkpoint(state, uncertain);
+    let known = state.resume.clone().unwrap().path;
+
+    let start = |kind: Kind, source: &str| {
+        Command::Start(v1::Restore {
+            kind: kind.into(),
+            source: source.to_owned(),
+            ..Default::default()
+        })
+    };
+    for kind in [Kind::Unspecified, Kind::Latest] {
+        let refusal = world.request(start(kind, "")).unwrap_err().to_string();
+        assert!(
+            refusal.contains(uncertain) && refusal.contains(&known),
+            "{refusal}"
+        );
+    }
+    world.complete(start(Kind::Savepoint, &known));
+    assert!(world.state().job_active && world.state().pending_restore.is_none());
 }
 
 #[test]

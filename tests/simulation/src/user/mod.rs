@@ -70,12 +70,12 @@ impl User {
     }
 
     /// For state that must continue the output exactly.
-    pub async fn start_from(&self, path: Option<&str>) -> Result<()> {
-        let restore = path.map_or_else(Default::default, |path| v1::Restore {
+    pub async fn start_from(&self, path: &str) -> Result<()> {
+        let restore = v1::Restore {
             kind: Kind::Savepoint.into(),
             source: path.to_owned(),
             ..Default::default()
-        });
+        };
         let application = &self.application;
         application
             .succeeds(application.start(restore).await?)
