@@ -97,7 +97,7 @@ fn a_partition_that_is_dropped_during_a_stop_fails_each_start_until_it_is_accept
 fn a_restore_notices_what_leaves_little_trace_in_the_catalog() {
     let site = site();
     let brief = partition("brief", 30) + "INSERT INTO t VALUES (31, 1)";
-    let cases: [(&[&str], &str); 9] = [
+    let cases: [(&[&str], &str); 11] = [
         (
             &["TRUNCATE low; ALTER TABLE low ALTER n SET DEFAULT 1; INSERT INTO t VALUES (2, 1)"],
             "public.low was truncated",
@@ -127,6 +127,18 @@ fn a_restore_notices_what_leaves_little_trace_in_the_catalog() {
                ALTER TABLE t ATTACH PARTITION swapped FOR VALUES FROM (60) TO (70)"],
             "public.swapped was attached with rows",
         ),
+        (
+            &["CREATE TABLE emptied (LIKE t); ALTER TABLE emptied REPLICA IDENTITY FULL; INSERT INTO emptied VALUES (71, 1)",
+              "ALTER TABLE t ATTACH PARTITION emptied FOR VALUES FROM (70) TO (80)",
+              "DELETE FROM emptied"],
+            "public.emptied was attached with rows",
+        ),
+        (
+            &["CREATE TABLE updated (LIKE t); ALTER TABLE updated REPLICA IDENTITY FULL; INSERT INTO updated VALUES (81, 1);
+               ALTER TABLE t ATTACH PARTITION updated FOR VALUES FROM (80) TO (90)",
+              "UPDATE updated SET n = 2"],
+            "public.updated was attached with rows",
+        ),
         (&[&brief, "DROP TABLE brief"], "public.brief was dropped"),
         (
             &["CREATE TABLE loaded (LIKE t); ALTER TABLE loaded REPLICA IDENTITY FULL; INSERT INTO loaded VALUES (41, 1);
@@ -144,6 +156,36 @@ fn a_restore_notices_what_leaves_little_trace_in_the_catalog() {
         while_stopped(&site, statements);
         site.wait_for_failure(cause);
     }
+}
+
+#[test]
+#[ignore = "long: make test-full"]
+fn rows_that_a_newer_transaction_loads_before_the_attachment_fail_the_job() {
+    let site = site();
+    site.execute("CREATE TABLE late (LIKE t); ALTER TABLE late REPLICA IDENTITY FULL");
+    start_anew(&site, INCREMENTAL);
+    let database = &site.database;
+    let after = |condition: &str, statement: &str| {
+        let wait = format!(
+            "DO $$ BEGIN WHILE NOT EXISTS ({condition}) LOOP PERFORM pg_sleep(0.05); END LOOP; END $$"
+        );
+        format!("SET statement_timeout = '60s'; {wait}; {statement}")
+    };
+    let attach = after(
+        "SELECT FROM late",
+        "ALTER TABLE t ATTACH PARTITION late FOR VALUES FROM (30) TO (40)",
+    );
+    let load = after(
+        "SELECT FROM pg_locks WHERE locktype = 'advisory' AND objid = 7",
+        "INSERT INTO late VALUES (31, 1)",
+    );
+    std::thread::scope(|scope| {
+        scope.spawn(|| database.psql(&load).unwrap());
+        site.execute(&format!(
+            "SELECT txid_current(); SELECT pg_advisory_xact_lock(7); {attach}"
+        ));
+    });
+    site.wait_for_failure("public.late was attached with rows");
 }
 
 /// A job that starts with truncations ignored stores no list of partitions, like earlier releases.

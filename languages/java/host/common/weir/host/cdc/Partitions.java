@@ -61,11 +61,15 @@ final class Partitions {
       """;
 
   private static final String IS_OLDER = "age(writer) NOT BETWEEN 0 AND age(?::xid)";
-  private static final String IS_EARLIER_COMMAND = "writer = ?::xid AND command < ?::bigint";
-  private static final String IS_OTHER_WRITER = "NOT writer = ?::xid";
 
-  /** A subtransaction shares the numbering of commands with its parent. */
-  private static final String MAY_BE_SUBTRANSACTION = "command > ?::bigint AND command < ?::bigint";
+  /**
+   * Takes the commands that attached and created the table, and their transaction. A subtransaction
+   * has another ID, but shares the numbering of commands with its parent.
+   */
+  private static final String IS_AFTER_ATTACHMENT =
+      "command > ?::bigint OR command <= ?::bigint AND NOT writer = ?::xid";
+
+  private static final String IS_FIRST_WRITTEN = "ctid = '(0,1)'";
 
   private final Catalog catalog;
   private final Captured parent;
@@ -115,8 +119,8 @@ final class Partitions {
       Partition now = entry.getValue();
       Partition before = earlier.getOrDefault(oid, Partition.created(now.name(), oid));
       if (before.attachment().isEmpty()) {
-        if (wasAttachedWithRows(oid, now)) {
-          throw refusal(now, "attached with rows");
+        if (mayHaveBeenAttachedWithRows(oid, now)) {
+          throw refusal(now, "attached with rows, or written before it could be seen empty");
         }
       } else if (now.isAttachedSince(before)) {
         throw refusal(now, "detached and attached again");
@@ -157,35 +161,34 @@ final class Partitions {
    * ALTER TABLE cannot be told from a truncation and new rows.
    */
   private boolean hasKeptRows(String oid) throws SQLException {
-    return isReadable() && hasRow(oid, SAMPLE_ROWS, IS_OLDER, since);
+    return isReadable() && hasRow(oid, "true", IS_OLDER, since);
   }
 
-  private boolean wasAttachedWithRows(String oid, Partition partition) throws SQLException {
+  private boolean mayHaveBeenAttachedWithRows(String oid, Partition partition) throws SQLException {
+    if (!partition.hadRows()) {
+      return false;
+    }
     for (List<String> row : catalog.rows(ATTACHMENTS, oid, since)) {
       boolean isCreatedAsPartition = row.get(3).equals("true");
       if (!isCreatedAsPartition
-          && (isReadable()
-              ? mayHaveEarlierRows(oid, row.get(0), row.get(1), Optional.ofNullable(row.get(2)))
-              : partition.hadRows())) {
+          && !wasEmpty(oid, row.get(0), row.get(1), Optional.ofNullable(row.get(2)))) {
         return true;
       }
     }
     return false;
   }
 
-  /** A subtransaction or a concurrent one can have a newer ID, and yet precede the command. */
-  private boolean mayHaveEarlierRows(
-      String oid, String transaction, String command, Optional<String> creation)
+  /**
+   * Needs a table that no other session could see before it was attached: transaction IDs do not
+   * show whether another session's rows preceded the command.
+   */
+  private boolean wasEmpty(
+      String oid, String transaction, String attachment, Optional<String> creation)
       throws SQLException {
-    if (hasRow(oid, SAMPLE_ROWS, IS_EARLIER_COMMAND, transaction, command)) {
-      return true;
-    }
-    if (creation.isPresent()) {
-      // Only subtransactions could see the table.
-      return hasRow(oid, 1, MAY_BE_SUBTRANSACTION, creation.get(), command);
-    }
-    boolean isFirstCommand = command.equals("0");
-    return hasRow(oid, SAMPLE_ROWS, isFirstCommand ? IS_OLDER : IS_OTHER_WRITER, transaction);
+    return creation.isPresent()
+        && isReadable()
+        && hasRow(
+            oid, IS_FIRST_WRITTEN, IS_AFTER_ATTACHMENT, attachment, creation.get(), transaction);
   }
 
   private boolean isReadable() throws SQLException {
@@ -195,7 +198,7 @@ final class Partitions {
   }
 
   /** Reads through the parent, because its privileges do not extend to the partition. */
-  private boolean hasRow(String oid, int sampleRows, String condition, String... parameters)
+  private boolean hasRow(String oid, String sampled, String condition, String... parameters)
       throws SQLException {
     List<String> names =
         catalog
@@ -207,10 +210,12 @@ final class Partitions {
     String query =
         """
         SELECT 1 FROM (
-          SELECT xmin AS writer, cmin::text::bigint AS command FROM %s WHERE tableoid = %d AND %s LIMIT %d
+          SELECT xmin AS writer, cmin::text::bigint AS command FROM %s
+          WHERE tableoid = %d AND %s AND %s LIMIT %d
         ) sample WHERE %s LIMIT 1
         """
-            .formatted(names.get(0), Long.parseLong(oid), names.get(1), sampleRows, condition);
+            .formatted(
+                names.get(0), Long.parseLong(oid), names.get(1), sampled, SAMPLE_ROWS, condition);
     return !catalog.values(query, parameters).isEmpty();
   }
 

@@ -5,9 +5,14 @@ import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Set;
 import java.util.concurrent.Callable;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+import weir.host.cdc.Inventory.Captured;
 
 /** The latest inventory of a source, which the subtasks in one JVM share. Thread-safe. */
 final class TableWatch {
+  private static final Logger LOG = LoggerFactory.getLogger(TableWatch.class);
+
   private final CdcSource source;
   private final ChangedPartitions changed;
 
@@ -34,7 +39,9 @@ final class TableWatch {
       }
       try (Catalog catalog = source.connect()) {
         if (isRestored && earlier.isEmpty()) {
-          earlier.add(catalog.reconstruct(catalog.inventory()));
+          Inventory found = catalog.inventory();
+          earlier.add(catalog.reconstruct(found));
+          found.tables().stream().filter(Captured::partitioned).forEach(this::warnOfUnlisted);
         }
         Catalog.confirm(() -> compare(catalog, List.copyOf(earlier)));
       } catch (CdcException refusal) {
@@ -65,6 +72,16 @@ final class TableWatch {
 
   void close() {
     changed.close();
+  }
+
+  private void warnOfUnlisted(Captured table) {
+    LOG.warn(
+        "Table '{}': the snapshot does not list the partitions of {}.{}. If one was dropped or"
+            + " detached before this restore, its rows remain in the results. In that case, drop"
+            + " the replication slot and start without state and with empty result tables.",
+        source.name(),
+        table.schema(),
+        table.table());
   }
 
   private void compare(Catalog catalog, List<Inventory> stored) throws SQLException {
