@@ -5,60 +5,23 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
-mod alignment;
-mod attempt;
-mod attempts;
-mod backend;
-mod budget;
-mod chain;
-mod channel;
-mod checkpoint;
-mod connections;
-mod copies;
-mod deploy;
-mod drain;
-mod ending;
-mod exchange;
-mod exchange_memory;
-pub mod fence;
-mod gate;
-mod gather;
-mod governor;
-mod handover;
-mod hosted;
-mod in_flight;
-mod inference;
-mod input;
-pub mod java;
-mod job_lookup;
-mod kept_meters;
-mod leader;
+mod control;
 mod memory;
-mod meter;
-mod node;
-mod output;
-mod partition;
-mod presence;
-mod probe;
-mod python;
-mod register;
-mod sampling;
-mod server;
-mod service;
-mod slot;
-mod subtask;
-mod tell;
+mod network;
+mod runtime;
 mod user_code;
-mod worker;
 
-pub use deploy::open::Connectors;
-pub use governor::{Allocator, limit_resident_memory};
-pub use hosted::{HostedOptions, Stuck};
-pub use inference::Inference;
-pub use kept_meters::KeptMeters;
-pub use server::{StartError, TaskManager, TaskManagerHandle, TaskManagerOptions};
-pub use user_code::function::{FunctionHost, FunctionOptions};
-pub use worker::{
-    Assignment, Hosting, InspectAssignment, JobAssignment, Parent, PlanAssignment, TestAssignment,
-    WorkerError, WorkerSpec,
+pub use control::child::{Parent, WorkerError};
+pub use control::fence;
+pub use control::inspection::inference::Inference;
+pub use control::server::{StartError, TaskManager, TaskManagerHandle, TaskManagerOptions};
+pub use memory::governor::{Allocator, limit_resident_memory};
+pub use runtime::deploy::open::Connectors;
+pub use runtime::hosted::{HostedOptions, Stuck};
+pub use runtime::kept_meters::KeptMeters;
+pub use runtime::worker::{
+    Assignment, Hosting, InspectAssignment, JobAssignment, PlanAssignment, TestAssignment,
+    WorkerSpec,
 };
+pub use user_code::function::{FunctionHost, FunctionOptions};
+pub use user_code::java;

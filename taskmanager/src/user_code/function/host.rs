@@ -19,10 +19,10 @@ use weir_proto::v1::python_function::Code;
 use super::protocol;
 use super::supervisor::Launch;
 use super::worker::WorkerProcess;
-use crate::deploy::open::Site;
-use crate::java::{self, JavaOptions};
-use crate::python::{self, PythonOptions};
-use crate::user_code::Grant;
+use crate::memory::account::Grant;
+use crate::runtime::deploy::open::Site;
+use crate::user_code::java::{self, JavaOptions};
+use crate::user_code::python::{self, PythonOptions};
 
 /// Import errors should fail the deployment. A slower worker finishes loading while the job runs.
 const START_WAIT: Duration = Duration::from_secs(5);

@@ -21,7 +21,9 @@ use weir_operators::python::Response;
 
 use super::stacks::ListedWorker;
 use super::{Language, Output, Program, protocol};
-use crate::user_code::{Grant, Overdraft, Process};
+use crate::memory::account::Grant;
+use crate::memory::account::Overdraft;
+use crate::user_code::Process;
 
 const WATCH_INTERVAL: Duration = Duration::from_millis(100);
 /// For the `close` methods of the functions.

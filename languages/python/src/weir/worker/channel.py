@@ -1,4 +1,4 @@
-"""Frames on the socket to the task manager (`taskmanager/src/python/protocol.rs`)."""
+"""Frames on the socket to the task manager (`taskmanager/src/user_code/function/protocol.rs`)."""
 
 import select
 import socket

@@ -1,4 +1,4 @@
-// Generated from taskmanager/src/hosted/protocol.rs, which describes the messages. Do not edit.
+// Generated from taskmanager/src/runtime/hosted/protocol.rs, which describes the messages. Do not edit.
 package weir.host.runtime.protocol;
 
 import java.util.List;

@@ -1,0 +1,409 @@
+//! `PlanProgram`: calls a program's `main()`, inspects functions and jars, or runs tests, in a short-lived worker.
+
+mod connections;
+pub mod inference;
+mod sampling;
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use prost::Message as _;
+use tokio::io::AsyncReadExt;
+use tokio::sync::Semaphore;
+use tonic::Status;
+use weir_common::config::Config;
+use weir_common::ids::JobId;
+use weir_common::limits::CONTROL_MESSAGE_BYTES;
+use weir_common::secrets::redact;
+use weir_common::worker_settings::WorkerSettings;
+use weir_flink::LogProgress;
+use weir_proto::v1;
+use weir_snapshot::Store;
+
+use crate::control::inspection::sampling::SampleError;
+use crate::control::node::Node;
+use crate::memory::account::Grant;
+use crate::runtime::worker::cause::fit_in_status;
+use crate::runtime::worker::process::{Directory, Launch, Process};
+use crate::runtime::worker::protocol::{
+    Assignment, InspectAssignment, PlanAssignment, Report, TestAssignment,
+};
+use crate::runtime::worker::sizing::Memory;
+use crate::runtime::worker::{DIRECTORY_PREFIX, Hosting};
+use crate::user_code::java::{Inspection, Request};
+use crate::user_code::python::PythonOptions;
+
+const MAX_TIMEOUT: Duration = Duration::from_secs(3600);
+const TESTS_TIMEOUT: Duration = Duration::from_secs(60);
+const ERROR_FILE_BYTES: usize = 64 << 10;
+/// In the worker's directory.
+const OUTPUT: &str = "output";
+
+/// The worker is killed if this future is dropped.
+pub async fn plan(
+    node: &Arc<Node>,
+    request: v1::PlanProgramRequest,
+) -> Result<v1::PlanProgramResponse, Status> {
+    let Hosting::Workers(config) = &node.options.hosting else {
+        return Err(Status::failed_precondition(
+            "an embedded task manager cannot plan applications; use 'weir serve' or a cluster",
+        ));
+    };
+    if request.cluster_id != node.options.cluster_id {
+        let own = &node.options.cluster_id;
+        return Err(Status::failed_precondition(format!(
+            "this is cluster '{own}'"
+        )));
+    }
+    // These two run no user code, and a worker has no secrets.
+    if !request.tables.is_empty() {
+        return Ok(v1::PlanProgramResponse {
+            connections: crate::control::inspection::connections::check(node, request.tables).await,
+            ..Default::default()
+        });
+    }
+    if let Some(infer) = request.infer {
+        return Ok(v1::PlanProgramResponse {
+            inferred: Some(
+                crate::control::inspection::inference::infer(node, Arc::clone(config), infer)
+                    .await?,
+            ),
+            ..Default::default()
+        });
+    }
+    let log_id = request.log_id.parse::<JobId>();
+    let log_id = log_id.map_err(|error| Status::invalid_argument(error.to_string()))?;
+    let (program, python, tests) = (request.program, request.python, request.tests);
+    let java = request.java;
+    let overdue = if program.is_some() {
+        "the program's main() did not submit a job"
+    } else if tests.is_some() {
+        "the tests did not run"
+    } else if java.is_some() {
+        "the jars were not inspected"
+    } else {
+        "the Python functions were not imported"
+    };
+    let limit = Duration::from_millis(request.timeout_ms).min(MAX_TIMEOUT);
+    let planners = &node.workers.planners;
+    let planners = planners.get_or_init(|| Semaphore::new(config.worker.max_concurrent_plans));
+    let planning = async {
+        let _permit = planners.acquire().await;
+        let mut response = v1::PlanProgramResponse::default();
+        match (program, python, tests, java) {
+            (Some(program), ..) => {
+                response.graph = Some(run(node, config, &log_id, &program).await?)
+            }
+            (None, Some(sources), ..) => {
+                response.python = Some(inspect(node, config, &log_id, sources).await?)
+            }
+            (None, None, Some(tests), _) if tests.comparison.is_some() => {
+                response.compared = Some(compare(node, config, &log_id, tests).await?)
+            }
+            (None, None, Some(tests), _) => {
+                response.tested = Some(run_tests(node, config, &log_id, &tests).await?)
+            }
+            (None, None, None, Some(question)) => {
+                response.java = Some(ask_java(node, &log_id, &question).await?)
+            }
+            (None, None, None, None) => {
+                return Err(Status::invalid_argument("the request has no program"));
+            }
+        }
+        Ok(response)
+    };
+    match node
+        .shutdown
+        .run_until_cancelled(tokio::time::timeout(limit, planning))
+        .await
+    {
+        Some(Ok(result)) => result,
+        Some(Err(_)) => Err(Status::failed_precondition(format!(
+            "{overdue} within {} s; check its log for what it was waiting for",
+            limit.as_secs()
+        ))),
+        None => Err(Status::unavailable("the task manager is shutting down")),
+    }
+}
+
+async fn run(
+    node: &Arc<Node>,
+    config: &Config,
+    log_id: &JobId,
+    program: &v1::Program,
+) -> Result<v1::JobGraph, Status> {
+    let directory = Directory::create(node).map_err(cannot_run)?;
+    let output = directory.path().join(OUTPUT);
+    let assignment = PlanAssignment {
+        program: directory.path().join("program.pb"),
+        artifacts: fetch(node, program, directory.path()).await?,
+        output: output.clone(),
+    };
+    let written = tokio::fs::write(&assignment.program, program.encode_to_vec()).await;
+    written.map_err(cannot_run)?;
+    let settings = WorkerSettings::of(&program.settings).for_planning();
+    run_worker(
+        node,
+        config,
+        log_id,
+        &directory,
+        &settings,
+        Assignment::Plan(assignment),
+    )
+    .await?;
+    let bytes = read(&output.join("graph.pb"), CONTROL_MESSAGE_BYTES).await;
+    let graph = v1::JobGraph::decode(&bytes.map_err(cannot_run)?[..]);
+    let graph = graph.map_err(|error| refusal(log_id, &format!("invalid job graph: {error}")))?;
+    upload(node, &graph, &output, &program.location).await?;
+    Ok(graph)
+}
+
+async fn inspect(
+    node: &Arc<Node>,
+    config: &Config,
+    log_id: &JobId,
+    mut sources: v1::PythonSources,
+) -> Result<v1::PythonBundle, Status> {
+    let directory = Directory::create(node).map_err(cannot_run)?;
+    let (cache, output) = (
+        directory.path().join("artifacts"),
+        directory.path().join(OUTPUT),
+    );
+    let mut downloads = BTreeMap::new();
+    for (url, object) in std::mem::take(&mut sources.objects) {
+        let path = crate::user_code::artifacts::fetch(&object, "", &cache, &node.options.s3).await;
+        downloads.insert(
+            url,
+            path.map_err(|error| Status::internal(error.to_string()))?,
+        );
+    }
+    let assignment = InspectAssignment {
+        sources: directory.path().join("sources.pb"),
+        downloads,
+        interpreter: PythonOptions::new(config)
+            .interpreter(sources.executable())
+            .executable,
+        output: output.clone(),
+    };
+    let written = tokio::fs::write(&assignment.sources, sources.encode_to_vec()).await;
+    written.map_err(cannot_run)?;
+    let settings = WorkerSettings::default();
+    run_worker(
+        node,
+        config,
+        log_id,
+        &directory,
+        &settings,
+        Assignment::Inspect(assignment),
+    )
+    .await?;
+    let bytes = read(&output.join("bundle.pb"), CONTROL_MESSAGE_BYTES).await;
+    let bundle = v1::PythonBundle::decode(&bytes.map_err(cannot_run)?[..]);
+    bundle.map_err(|error| refusal(log_id, &format!("invalid Python bundle: {error}")))
+}
+
+/// The JVM gets no secrets other than those of the question's table.
+async fn ask_java(
+    node: &Node,
+    log_id: &JobId,
+    question: &v1::JavaQuestion,
+) -> Result<v1::JavaAnswer, Status> {
+    let idle = &node.workers.inspection;
+    let mut inspection = match idle.take(question) {
+        Some(inspection) => inspection,
+        None => {
+            // The next task manager removes a directory with such a name.
+            let name = format!("{DIRECTORY_PREFIX}-{}", uuid::Uuid::new_v4().simple());
+            let directory = tempfile::Builder::new()
+                .prefix(&name)
+                .rand_bytes(0)
+                .tempdir_in(&node.folder);
+            let directory = directory.map_err(cannot_run)?;
+            Inspection::new(directory, grant(node, log_id).await)
+        }
+    };
+    let jars = inspection.fetch(question, &node.options.s3).await;
+    let request = Request {
+        question,
+        jars: jars.map_err(|error| Status::internal(error.to_string()))?,
+        options: &node.options.functions.java,
+        access: &node.options.job_access,
+        progress: &LogProgress,
+    };
+    let answer = inspection.ask(request).await;
+    let answer = answer.map_err(|error| refusal(log_id, &error.to_string()))?;
+    idle.keep(inspection);
+    Ok(answer)
+}
+
+async fn grant(node: &Node, log_id: &JobId) -> Option<Grant> {
+    Some(node.account.as_ref()?.grant_planner(log_id.as_str()).await)
+}
+
+/// This process reads the tables, because a worker has no secrets.
+async fn compare(
+    node: &Arc<Node>,
+    config: &Config,
+    log_id: &JobId,
+    mut tests: v1::PlannedTests,
+) -> Result<v1::ApplicationDiff, Status> {
+    let graph = tests.graph.get_or_insert_default();
+    let sampled = crate::control::inspection::sampling::fill(
+        node,
+        graph,
+        tests.comparison.get_or_insert_default(),
+    )
+    .await;
+    let sample = match sampled {
+        Ok(sample) => sample,
+        Err(error) => {
+            return Ok(v1::ApplicationDiff {
+                not_compared: redact(&error.to_string()).into_owned(),
+                has_failed: matches!(error, SampleError::Undecodable { .. }),
+                ..Default::default()
+            });
+        }
+    };
+    let compared: v1::ApplicationDiff = run_tests(node, config, log_id, &tests).await?;
+    Ok(v1::ApplicationDiff { sample, ..compared })
+}
+
+async fn run_tests<Results: prost::Message + Default>(
+    node: &Arc<Node>,
+    config: &Config,
+    log_id: &JobId,
+    tests: &v1::PlannedTests,
+) -> Result<Results, Status> {
+    let directory = Directory::create(node).map_err(cannot_run)?;
+    let output = directory.path().join(OUTPUT);
+    let assignment = TestAssignment {
+        tests: directory.path().join("tests.pb"),
+        output: output.clone(),
+    };
+    let written = tokio::fs::write(&assignment.tests, tests.encode_to_vec()).await;
+    written.map_err(cannot_run)?;
+    let (settings, assignment) = (WorkerSettings::default(), Assignment::Test(assignment));
+    let running = run_worker(node, config, log_id, &directory, &settings, assignment);
+    let ended = tokio::time::timeout(TESTS_TIMEOUT, running).await;
+    ended.map_err(|_| {
+        Status::failed_precondition(format!(
+            "the tests did not end within {} s; run longer ones with `weir test`",
+            TESTS_TIMEOUT.as_secs()
+        ))
+    })??;
+    let bytes = read(&output.join("results.pb"), CONTROL_MESSAGE_BYTES).await;
+    let results = Results::decode(&bytes.map_err(cannot_run)?[..]);
+    results.map_err(|error| refusal(log_id, &format!("invalid test results: {error}")))
+}
+
+/// Succeeds if the worker has written its result to [`OUTPUT`].
+async fn run_worker(
+    node: &Node,
+    config: &Config,
+    log_id: &JobId,
+    directory: &Directory,
+    settings: &WorkerSettings,
+    assignment: Assignment,
+) -> Result<(), Status> {
+    let output = directory.path().join(OUTPUT);
+    let work = match &assignment {
+        Assignment::Inspect(_) => "imported the Python functions",
+        Assignment::Test(_) => "ran the tests",
+        _ => "ran the program's main()",
+    };
+    let launch = Launch {
+        parent: config,
+        directory: directory.path(),
+        job: log_id.as_str(),
+        slots: 1,
+        settings,
+        memory: Memory::for_planning(&config.worker),
+    };
+    let grant = grant(node, log_id).await;
+    let started = Process::start(&launch, assignment, grant).await;
+    let (mut process, mut socket) = started.map_err(cannot_run)?;
+    let has_result = tokio::select! {
+        Ok(_) = Report::read(&mut socket) => true,
+        () = process.exiting() => false,
+    };
+    let ended = process.finish().await;
+    if let Ok(error) = read(&output.join("error.txt"), ERROR_FILE_BYTES).await {
+        return Err(refusal(log_id, &String::from_utf8_lossy(&error)));
+    }
+    if !has_result {
+        let cause = ended.cause().message;
+        let message = format!("the process that {work} failed: {cause}");
+        return Err(refusal(log_id, &message));
+    }
+    Ok(())
+}
+
+/// Downloads the program's files that the request does not contain.
+async fn fetch(
+    node: &Node,
+    program: &v1::Program,
+    directory: &Path,
+) -> Result<Vec<(String, PathBuf)>, Status> {
+    let cache = directory.join("artifacts");
+    let mut paths = Vec::new();
+    for artifact in program.code.iter().chain(&program.jars) {
+        let s3 = &node.options.s3;
+        let path =
+            crate::user_code::artifacts::fetch(artifact, &program.location, &cache, s3).await;
+        let path = path.map_err(|error| Status::internal(error.to_string()))?;
+        paths.push((artifact.sha256.clone(), path));
+    }
+    Ok(paths)
+}
+
+/// Stores the artifacts that `main()` has produced and that are too large for the graph.
+async fn upload(
+    node: &Node,
+    graph: &v1::JobGraph,
+    output: &Path,
+    location: &str,
+) -> Result<(), Status> {
+    let mut artifacts: Vec<&v1::Artifact> = Vec::new();
+    if let Some(hosted) = &graph.hosted {
+        artifacts.extend(hosted.plan.iter().chain(&hosted.jars).chain(&hosted.files));
+    }
+    if let Some(java) = &graph.java {
+        artifacts.extend(&java.jars);
+    }
+    for artifact in artifacts {
+        let (name, hash) = (&artifact.name, &artifact.sha256);
+        let is_hash = hash.len() == 64 && hash.bytes().all(|byte| byte.is_ascii_hexdigit());
+        if !is_hash || !output.join(hash).is_file() {
+            continue;
+        }
+        let failed = |error: String| Status::internal(format!("cannot store {name}: {error}"));
+        let store = Store::open(location, &node.options.s3);
+        let store = store.map_err(|error| failed(error.to_string()))?;
+        let stored = store.put_file(hash, &output.join(hash)).await;
+        stored.map_err(|error| failed(error.to_string()))?;
+    }
+    Ok(())
+}
+
+async fn read(path: &Path, limit: usize) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    let file = tokio::fs::File::open(path).await?;
+    file.take(limit as u64).read_to_end(&mut bytes).await?;
+    Ok(bytes)
+}
+
+/// An error of the program, which another task manager would also get.
+fn refusal(log_id: &JobId, message: &str) -> Status {
+    let message = message.trim_end();
+    for part in crate::user_code::output::parts(message) {
+        tracing::warn!(job = %log_id, "{part}");
+    }
+    Status::invalid_argument(fit_in_status(message))
+}
+
+fn cannot_run(error: io::Error) -> Status {
+    Status::internal(format!("cannot run a worker process: {error}"))
+}

@@ -1,0 +1,113 @@
+//! What a task manager does while its heartbeats go unanswered.
+//!
+//! It announces itself to all job managers, so that one that it reaches can take over from a leader
+//! that it does not. If that does not help, its jobs are restarted elsewhere or cancelled without
+//! its knowledge, so it cancels its subtasks after `taskmanager.isolation_timeout_ms`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use tokio::time::{Instant, sleep, timeout};
+use tonic::Code;
+use weir_proto::transport::Channel;
+use weir_proto::v1;
+use weir_proto::v1::presence_client::PresenceClient;
+
+use crate::control::node::Node;
+
+const CHECK_EVERY: Duration = Duration::from_millis(100);
+const CALL_TIMEOUT: Duration = Duration::from_secs(1);
+const ROUND_PAUSE: Duration = Duration::from_millis(400);
+/// A longer round means that this process was paused, which says nothing about the network.
+const ROUND_MAX: Duration = Duration::from_secs(2);
+
+/// The outcome of an announcement to one job manager.
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum Answer {
+    /// From the leader, or from a job manager that knows none. Nothing replaces the subtasks.
+    Contact,
+    /// From a follower. Its leader gives this task manager up unless it hears from it too.
+    LedBy(String),
+    None,
+}
+
+/// Announces the task manager whenever the leader's answer is overdue, for as long as it is polled.
+pub async fn run(node: Arc<Node>) {
+    let limit = Duration::from_millis(node.options.config.isolation_timeout_ms);
+    let mut job_managers = JobManagers::default();
+    let mut isolated = Duration::ZERO;
+    loop {
+        if !node.leader.is_overdue() {
+            (isolated, job_managers) = Default::default();
+            sleep(CHECK_EVERY).await;
+            continue;
+        }
+        let started = Instant::now();
+        let answers = job_managers.announce(&node).await;
+        sleep(ROUND_PAUSE).await;
+        if answers.contains(&Answer::Contact) || !node.leader.is_overdue() {
+            isolated = Duration::ZERO;
+            continue;
+        }
+        isolated += started.elapsed().min(ROUND_MAX);
+        if !limit.is_zero() && isolated >= limit && !node.running_with_workers().is_empty() {
+            tracing::error!(
+                "cancelling all subtasks: no contact with the leading job manager for {} s \
+                 (taskmanager.isolation_timeout_ms)",
+                isolated.as_secs()
+            );
+            node.cancel_in_workers(&node.workers.running());
+            let own = Arc::clone(&node);
+            node.tracker.spawn(async move { own.end_all().await });
+        }
+    }
+}
+
+#[derive(Default)]
+struct JobManagers {
+    clients: BTreeMap<String, PresenceClient<Channel>>,
+    /// The leaders that the last round named; they need not be in the configuration.
+    named: BTreeSet<String>,
+}
+
+impl JobManagers {
+    /// Calls all job managers at once.
+    async fn announce(&mut self, node: &Node) -> Vec<Answer> {
+        let mut addresses = std::mem::take(&mut self.named);
+        addresses.extend(node.options.config.jobmanagers.iter().cloned());
+        addresses.extend(node.leader.last_address());
+        let mut known = std::mem::take(&mut self.clients);
+        for address in addresses {
+            let connect = || node.leader.channel(&address).ok().map(PresenceClient::new);
+            if let Some(client) = known.remove(&address).or_else(connect) {
+                self.clients.insert(address, client);
+            }
+        }
+        let calls = self.clients.values().map(|it| announce(node, it.clone()));
+        let answers = join_all(calls).await;
+        for answer in &answers {
+            if let Answer::LedBy(leader) = answer {
+                self.named.insert(leader.clone());
+            }
+        }
+        answers
+    }
+}
+
+async fn announce(node: &Node, mut client: PresenceClient<Channel>) -> Answer {
+    let request = v1::AnnounceRequest {
+        cluster_id: node.options.cluster_id.clone(),
+        task_manager_id: node.id.clone(),
+    };
+    match timeout(CALL_TIMEOUT, client.announce(request)).await {
+        Ok(Ok(answer)) => match answer.into_inner().other_leader {
+            leader if leader.is_empty() => Answer::Contact,
+            leader => Answer::LedBy(leader),
+        },
+        // An older release.
+        Ok(Err(status)) if status.code() == Code::Unimplemented => Answer::Contact,
+        Ok(Err(_)) | Err(_) => Answer::None,
+    }
+}

@@ -1,0 +1,291 @@
+//! Finds the leading job manager, registers with it and reports to it at the interval it asks for, until the process ends.
+//!
+//! Subtasks run on when the leader is lost, and the next leader adopts them; `presence.rs` limits how long. What a leader calls stale is torn
+//! down at once, before anything else is said to it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::timeout;
+use tonic::Status;
+use weir_client::{Leaders, leader_of};
+use weir_common::backoff::Backoff;
+use weir_common::ids::LeaderTerm;
+use weir_common::job_logs;
+use weir_proto::transport::tls_hint;
+use weir_proto::v1;
+
+use crate::control::drain::Answer;
+use crate::control::node::Node;
+use crate::memory::report::MemoryReporter;
+use crate::network::exchange::send::describe;
+use crate::network::leader::{Connection, PRESENCE_CALL_TIMEOUT, timed_within};
+use crate::runtime::alignment;
+
+/// Bounds of what a leader may ask for.
+const INTERVAL_MS: std::ops::RangeInclusive<u64> = 10..=60_000;
+/// Keeps a heartbeat small enough to arrive in time.
+const LOG_BYTES_PER_HEARTBEAT: usize = 256 << 10;
+
+/// What follows from a registration.
+struct Registered {
+    connection: Connection,
+    interval: Duration,
+    /// An answer to a heartbeat is overdue after this long.
+    patience: Duration,
+}
+
+/// The loop; ends when the node shuts down.
+pub async fn run(node: Arc<Node>) {
+    let stop = node.shutdown.clone();
+    let work = async {
+        let mut failures = 0;
+        let Some(mut leaders) = Leaders::new(&node.options.config.jobmanagers) else {
+            return tracing::error!("cannot register, because taskmanager.jobmanagers is empty");
+        };
+        let mut unsent_logs = Vec::new();
+        loop {
+            match register_somewhere(&node, &mut leaders).await {
+                Ok(registered) => {
+                    failures = 0;
+                    heartbeats(&node, registered, &mut leaders, &mut unsent_logs).await;
+                }
+                Err(answers) => {
+                    failures += 1;
+                    if failures % 10 == 5 {
+                        tracing::warn!(
+                            "failed to register with a job manager leader, retrying: {answers}"
+                        );
+                    }
+                    tokio::time::sleep(Backoff::CALLS.delay_jittered(failures)).await;
+                }
+            }
+        }
+    };
+    tokio::select! {
+        () = stop.cancelled() => {}
+        () = work => {}
+    }
+}
+
+/// Asks the job managers until the end of a round. If none accepts, returns what each of them said.
+async fn register_somewhere(node: &Arc<Node>, leaders: &mut Leaders) -> Result<Registered, String> {
+    let mut answers = BTreeMap::new();
+    loop {
+        let address = leaders.current().to_owned();
+        let status = match register(node, &address).await {
+            Ok(registered) => {
+                leaders.confirm();
+                return Ok(registered);
+            }
+            Err(status) => status,
+        };
+        let reason = describe(&status);
+        let answer = match tls_hint(&reason, node.credentials.tls.is_some()) {
+            Some(hint) => format!("{address}: {reason} ({hint})"),
+            None => format!("{address}: {reason}"),
+        };
+        answers.insert(address, answer);
+        if leaders.advance(leader_of(&status)) {
+            return Err(Vec::from_iter(answers.into_values()).join("; "));
+        }
+    }
+}
+
+async fn register(node: &Arc<Node>, address: &str) -> Result<Registered, Status> {
+    let client = node
+        .leader
+        .client(address)
+        .map_err(|error| Status::invalid_argument(error.to_string()))?;
+    let running = node.running_with_workers();
+    let cluster_identity = node.fences.lock().bound_to(&running);
+    let request = v1::RegisterTaskManagerRequest {
+        cluster_identity,
+        cluster_id: node.options.cluster_id.clone(),
+        task_manager_id: node.id.clone(),
+        address: node.address.clone(),
+        slots: node.options.config.slots,
+        memory_capacity_bytes: node
+            .account
+            .as_ref()
+            .map_or(0, |account| account.offer.capacity_bytes),
+        memory_budget_bytes: node.options.config.memory_bytes,
+        running,
+        draining: node.drain.is_wanted(),
+        version: weir_proto::WEIR_VERSION.to_owned(),
+        max_job_graph_version: weir_proto::JOB_GRAPH_VERSION,
+        profile: node.options.config.profile.clone().unwrap_or_default(),
+        pool: node.options.config.pool.clone().unwrap_or_default(),
+        instance: node.options.config.instance.clone().unwrap_or_default(),
+    };
+    let mut calling = client.clone();
+    let response = timed_within(
+        PRESENCE_CALL_TIMEOUT,
+        "RegisterTaskManager",
+        calling.register_task_manager(request),
+    )
+    .await?;
+    let term = LeaderTerm(response.leader_term);
+    accept_term(node, &response.cluster_identity, term)?;
+    cancel_stale(node, &response.stale);
+    let connection = Connection {
+        address: address.to_owned(),
+        term,
+        client,
+    };
+    tracing::info!(
+        leader = address,
+        term = term.0,
+        task_manager = node.id,
+        "registered"
+    );
+    node.leader.set(Some(connection.clone()));
+    let interval = response
+        .heartbeat_interval_ms
+        .clamp(*INTERVAL_MS.start(), *INTERVAL_MS.end());
+    let interval = Duration::from_millis(interval);
+    // The rest of the heartbeat timeout leaves time for another job manager to take over.
+    let third = Duration::from_millis(response.heartbeat_timeout_ms / 3);
+    let patience = third.clamp(interval * 3 / 2, interval * 4);
+    node.leader.has_answered(patience);
+    Ok(Registered {
+        connection,
+        interval,
+        patience,
+    })
+}
+
+fn cancel_stale(node: &Arc<Node>, stale: &[v1::RunningAttempt]) {
+    node.tear_down_stale(stale);
+    node.cancel_in_workers(stale);
+}
+
+/// A leader of an older term than one that was heard before has been deposed and does not know it yet.
+fn accept_term(node: &Node, identity: &str, term: LeaderTerm) -> Result<(), Status> {
+    let mut fences = node.fences.lock();
+    fences.observe_identity(identity);
+    let newest = fences.term();
+    if term < newest {
+        tracing::warn!(
+            term = term.0,
+            newest = newest.0,
+            "refused a leader of an older term"
+        );
+        metrics::counter!(weir_common::metric_names::FENCED, "what" => "leader").increment(1);
+        return Err(Status::failed_precondition("stale leader"));
+    }
+    fences.observe_term(term);
+    Ok(())
+}
+
+/// Lines of a failed heartbeat are sent again, so that a leader change does not lose them.
+fn logs_to_send(node: &Node, unsent: &mut Vec<v1::LogLine>) -> Vec<v1::LogLine> {
+    if unsent.is_empty() {
+        let lines = job_logs::drain(LOG_BYTES_PER_HEARTBEAT).into_iter();
+        unsent.extend(lines.map(|line| line.into_proto(&node.address)));
+    }
+    unsent.clone()
+}
+
+/// Until the leader is lost or wants a new registration.
+async fn heartbeats(
+    node: &Arc<Node>,
+    registered: Registered,
+    leaders: &mut Leaders,
+    unsent_logs: &mut Vec<v1::LogLine>,
+) {
+    let Registered {
+        connection,
+        interval,
+        patience,
+    } = registered;
+    let mut failures = 0;
+    let mut reporter = MemoryReporter::default();
+    loop {
+        let wanted = alignment::update_interval(&node.all_regions());
+        let wanted = wanted
+            .into_iter()
+            .chain(node.workers.alignment_interval())
+            .min();
+        let least = Duration::from_millis(*INTERVAL_MS.start());
+        let pause = wanted.map_or(interval, |wanted| wanted.clamp(least, interval));
+        // A refusal somewhere may mean that an attempt is over: ask at once.
+        let _ = timeout(pause, node.leader.suspicion.notified()).await;
+        let draining = node.drain.is_wanted();
+        let mut running = node.running();
+        let memory = Some(reporter.report(node, &running));
+        running.extend(node.workers.running());
+        let cluster_identity = node.fences.lock().bound_to(&running);
+        let request = v1::HeartbeatRequest {
+            cluster_identity,
+            cluster_id: node.options.cluster_id.clone(),
+            task_manager_id: node.id.clone(),
+            leader_term: node.fences.lock().term().0,
+            running,
+            draining,
+            aligned: [
+                alignment::report(&node.all_regions()),
+                node.workers.aligned(),
+            ]
+            .concat(),
+            logs: logs_to_send(node, unsent_logs),
+            memory,
+        };
+        let mut client = connection.client.clone();
+        let answer = timed_within(
+            PRESENCE_CALL_TIMEOUT,
+            "Heartbeat",
+            client.heartbeat(request),
+        )
+        .await;
+        match answer {
+            Ok(response) => {
+                failures = 0;
+                unsent_logs.clear();
+                if accept_term(
+                    node,
+                    &response.cluster_identity,
+                    LeaderTerm(response.leader_term),
+                )
+                .is_err()
+                {
+                    node.leader.set(None);
+                    leaders.advance(None);
+                    return;
+                }
+                node.leader.has_answered(patience);
+                if response.leader_term != connection.term.0 {
+                    node.leader.set(Some(Connection {
+                        term: LeaderTerm(response.leader_term),
+                        ..connection.clone()
+                    }));
+                }
+                cancel_stale(node, &response.stale);
+                alignment::hear(&node.all_regions(), &response.aligned);
+                node.workers.hear_aligned(&response.aligned);
+                node.drain.answered(Answer {
+                    drained: response.drained,
+                    cannot_drain: response.cannot_drain,
+                });
+                if response.register_again {
+                    return;
+                }
+            }
+            Err(status) => {
+                failures += 1;
+                tracing::warn!(
+                    leader = connection.address,
+                    status = describe(&status),
+                    "heartbeat failed"
+                );
+                let named = leader_of(&status);
+                if named.is_some() || failures >= 2 {
+                    node.leader.set(None);
+                    leaders.advance(named);
+                    return;
+                }
+            }
+        }
+    }
+}

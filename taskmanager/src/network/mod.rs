@@ -1,0 +1,12 @@
+//! Channels between subtasks, within a process and between processes, and calls to the job managers.
+
+pub mod channel;
+pub mod exchange;
+pub mod gate;
+mod gather;
+pub mod input;
+pub mod job_lookup;
+pub mod leader;
+pub mod output;
+pub mod partition;
+pub mod tap;

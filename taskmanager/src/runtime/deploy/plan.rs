@@ -1,0 +1,186 @@
+//! What a deploy command asks of this process: checked, with the subtasks' slots and their share of the memory.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+
+use weir_common::ids::{JobId, SubtaskId, VertexId};
+use weir_common::limits::PARALLELISM_MAX;
+use weir_common::memory::MemoryBudget;
+use weir_common::regions::regions;
+use weir_dataflow::{Error, Result, SlotWaker};
+use weir_proto::v1::operator::Kind;
+use weir_proto::{JOB_GRAPH_VERSION, v1};
+
+use super::open::is_stateful;
+use super::wiring::{Places, vertex};
+use crate::control::node::Node;
+use crate::runtime::alignment::AlignedSource;
+use crate::runtime::handover::successor::Predecessors;
+use crate::runtime::meter::Meter;
+use crate::runtime::region::{Attempt, Member};
+
+/// A deploy command, checked.
+pub struct Plan {
+    /// The whole job.
+    pub graph: v1::JobGraph,
+    /// The subtasks here, and the slot of each.
+    pub slots: BTreeMap<SubtaskId, usize>,
+    /// Of their slots.
+    pub wakers: BTreeMap<SubtaskId, SlotWaker>,
+    /// Of all subtasks of the job.
+    pub places: Places,
+    /// The snapshot to begin with.
+    pub restore: Option<v1::RestoreFrom>,
+    /// Who hands over what has happened since.
+    pub predecessors: Option<Arc<Predecessors>>,
+}
+
+impl Plan {
+    /// # Errors
+    /// If the command contradicts itself, or is for another task manager.
+    pub fn read(node: &Node, request: v1::DeployRequest) -> Result<Self> {
+        let refuse = |what: String| Error::Config(format!("invalid deployment: {what}"));
+        let graph = request.graph.ok_or_else(|| refuse("no graph".to_owned()))?;
+        if graph.format_version > JOB_GRAPH_VERSION {
+            return Err(refuse(format!(
+                "the job graph has format {}, but this task manager supports formats up to \
+                 {JOB_GRAPH_VERSION}; upgrade it",
+                graph.format_version
+            )));
+        }
+        let too_wide = |vertex: &&v1::Vertex| !(1..=PARALLELISM_MAX).contains(&vertex.parallelism);
+        if let Some(vertex) = graph.vertices.iter().find(too_wide) {
+            return Err(refuse(format!(
+                "vertex {} has parallelism {}",
+                vertex.id, vertex.parallelism
+            )));
+        }
+        let mut plan = Self {
+            slots: BTreeMap::new(),
+            wakers: BTreeMap::new(),
+            places: Places::new(request.task_managers, request.slots),
+            predecessors: request.predecessors.map(|said| Arc::new(said.into())),
+            restore: request.restore,
+            graph,
+        };
+        for deployment in request.subtasks {
+            let id = subtask_id(deployment.subtask);
+            let vertex = vertex(&plan.graph, id.vertex.0)?;
+            let slot = deployment.slot as usize;
+            if id.index >= vertex.parallelism || slot >= node.slots.len() {
+                return Err(refuse(format!(
+                    "there is no subtask {id} or no slot {slot}"
+                )));
+            }
+            if let Some(own) = node.slots.get(slot) {
+                plan.wakers.insert(id, own.waker());
+            }
+            plan.slots.insert(id, slot);
+        }
+        Ok(plan)
+    }
+
+    /// The subtasks here that are to be brought up, with their wakers, by region. Those of the `kept` vertices run already.
+    pub fn regions(&self, kept: &BTreeSet<u32>) -> BTreeMap<u32, BTreeMap<SubtaskId, SlotWaker>> {
+        let region_of = regions(&self.graph);
+        let mut regions: BTreeMap<u32, BTreeMap<SubtaskId, SlotWaker>> = BTreeMap::new();
+        for (id, waker) in &self.wakers {
+            if !kept.contains(&id.vertex.0) {
+                let region = region_of.get(&id.vertex.0).copied().unwrap_or_default();
+                let subtasks = regions.entry(region).or_default();
+                subtasks.insert(*id, waker.clone());
+            }
+        }
+        regions
+    }
+
+    /// Whether the subtasks here of the `kept` vertices are those that `running` has.
+    pub fn has_kept(&self, kept: &BTreeSet<u32>, running: &[Arc<Attempt>]) -> bool {
+        let wanted = self.slots.keys().filter(|id| kept.contains(&id.vertex.0));
+        let wanted: BTreeSet<&SubtaskId> = wanted.collect();
+        let there: BTreeSet<&SubtaskId> = running.iter().flat_map(|r| r.members.keys()).collect();
+        running.iter().all(|region| region.is_sound()) && there == wanted
+    }
+
+    /// Subtasks as members of a region.
+    ///
+    /// # Errors
+    /// If the graph lacks a vertex.
+    pub fn members<'a>(
+        &self,
+        job: &JobId,
+        address: &str,
+        subtasks: impl Iterator<Item = &'a SubtaskId>,
+    ) -> Result<BTreeMap<SubtaskId, Member>> {
+        let member = |id: &SubtaskId| {
+            let slot = self.slots.get(id).copied().unwrap_or_default();
+            let vertex = vertex(&self.graph, id.vertex.0)?;
+            let head = vertex.chain.first().and_then(|head| head.kind.as_ref());
+            let member = Member {
+                slot,
+                vertex: vertex.name.clone(),
+                address: address.to_owned(),
+                meter: Arc::new(Meter::new(job, &self.graph.name, &vertex.name, *id)),
+                is_source: matches!(head, Some(Kind::Source(source)) if source.jar.is_none()),
+                alignment: AlignedSource::of(&self.graph, vertex).map(Arc::new),
+            };
+            Ok((*id, member))
+        };
+        subtasks.map(member).collect()
+    }
+
+    /// The size of the pool from which operators take the memory for cached state. In a mixed job, that of the hosted operators.
+    pub fn state_cache_bytes(&self, node: &Node) -> u64 {
+        let budget = MemoryBudget::of(node.options.config.memory_bytes);
+        let on_heap = node.options.hosted.working_set_bytes;
+        let on_heap = on_heap.filter(|_| self.graph.has_hosted_vertices());
+        on_heap.unwrap_or(budget.working_set_bytes)
+    }
+
+    /// An equal share of that pool per slot, divided among the slot's stateful operators. It limits what a restore preloads.
+    pub fn operator_bytes(&self, node: &Node) -> usize {
+        let pool_bytes = if self.graph.is_mixed() {
+            MemoryBudget::of(node.options.config.memory_bytes).working_set_bytes
+        } else {
+            self.state_cache_bytes(node)
+        };
+        self.share(node, pool_bytes, is_stateful)
+    }
+
+    /// The buffers of all sources and sinks get a quarter of the budget. The governor takes what they use from the state pools.
+    pub fn connector_bytes(&self, node: &Node) -> usize {
+        self.share(node, node.options.config.memory_bytes / 4, |operator| {
+            matches!(operator.kind, Some(Kind::Source(_) | Kind::Sink(_)))
+                && operator.jar().is_none()
+        })
+    }
+
+    /// Of many slots on a small machine (an embedded cluster), only as many count as can be busy.
+    fn share(&self, node: &Node, bytes: u64, is_user: fn(&v1::Operator) -> bool) -> usize {
+        let mut users: HashMap<usize, u64> = HashMap::new();
+        for (id, slot) in &self.slots {
+            if let Ok(vertex) = vertex(&self.graph, id.vertex.0) {
+                let count = vertex
+                    .chain
+                    .iter()
+                    .filter(|operator| is_user(operator))
+                    .count();
+                *users.entry(*slot).or_default() += count as u64;
+            }
+        }
+        let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
+        let busy = users.len().max(2 * cores).min(node.slots.len()).max(1);
+        let most = users.into_values().max().unwrap_or(0).max(1);
+        usize::try_from(bytes / busy as u64 / most).unwrap_or(usize::MAX)
+    }
+}
+
+fn subtask_id(id: Option<v1::SubtaskId>) -> SubtaskId {
+    id.map_or(
+        SubtaskId {
+            vertex: VertexId(0),
+            index: 0,
+        },
+        SubtaskId::from,
+    )
+}

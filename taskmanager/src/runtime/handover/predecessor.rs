@@ -1,0 +1,88 @@
+//! The side of the attempt that hands over. Calls name the attempt that takes over: its fence is the only one that counts by then.
+
+use std::sync::Arc;
+
+use futures::stream::BoxStream;
+use tokio::sync::oneshot;
+use weir_common::ids::{CheckpointId, SubtaskId};
+use weir_dataflow::Result;
+use weir_operators::source::SourceOperator;
+use weir_proto::v1;
+use weir_proto::v1::journal_part::Part;
+use weir_snapshot::rescale::range_from_proto;
+
+use super::failed;
+use super::journal::Journal;
+use crate::control::node::Node;
+use crate::runtime::chain::OperatorCut;
+use crate::runtime::checkpoint::finish;
+use crate::runtime::region::Attempt;
+use crate::runtime::slot::{SlotCommand, guarded};
+use crate::runtime::subtask::{AttemptKey, Subtask};
+
+/// What is left to do for a subtask without an heir, behind its last barrier.
+pub struct Departure {
+    pub journal: Arc<Journal>,
+    /// Without their keyed state.
+    pub operators: Vec<OperatorCut>,
+    pub source: Option<Box<SourceOperator>>,
+}
+
+impl Departure {
+    /// Ends the journal when sinks have written all they had, so that no successor's rows overtake those. Blocks.
+    pub fn complete(self) {
+        let end = guarded(|| finish(self.operators)).map(|operators| v1::JournalEnd { operators });
+        self.journal.end(end.map_err(|error| error.to_string()));
+        if let Some(mut source) = self.source {
+            source.hand_over();
+        }
+    }
+}
+
+impl Node {
+    /// The region that has this subtask of the attempt before `next`, and its slot, if it runs here.
+    pub fn predecessor(&self, next: &AttemptKey, id: SubtaskId) -> Option<(Arc<Attempt>, usize)> {
+        self.regions(&next.before()).into_iter().find_map(|region| {
+            let slot = region.members.get(&id)?.slot;
+            Some((region, slot))
+        })
+    }
+
+    /// Calls a subtask of the attempt before `next` on its slot's thread.
+    ///
+    /// # Errors
+    /// If it does not run here.
+    pub async fn ask_predecessor<T: Send + 'static>(
+        &self,
+        next: &AttemptKey,
+        id: SubtaskId,
+        question: impl FnOnce(&mut Subtask) -> T + Send + 'static,
+    ) -> Result<T> {
+        let gone = || failed(format!("subtask {id} is no longer running"));
+        let (region, slot) = self.predecessor(next, id).ok_or_else(gone)?;
+        let (reply, answer) = oneshot::channel();
+        let command = SlotCommand::Visit {
+            region: region.key.clone(),
+            subtask: id,
+            visit: Box::new(move |subtask| drop(reply.send(question(subtask)))),
+        };
+        self.command(slot, command).await?;
+        answer.await.map_err(|_| gone())
+    }
+
+    /// The journal that a successor asks for.
+    ///
+    /// # Errors
+    /// If there is no such journal here.
+    pub async fn journal(
+        &self,
+        next: &AttemptKey,
+        request: &v1::FollowRequest,
+    ) -> Result<BoxStream<'static, Result<Part>>> {
+        let id = request.predecessor.unwrap_or_default().into();
+        let since = CheckpointId(request.checkpoint_id);
+        let reader = self.ask_predecessor(next, id, move |subtask| subtask.journal_since(since));
+        let groups = request.key_groups.as_ref().and_then(range_from_proto);
+        Ok(reader.await??.parts(groups))
+    }
+}

@@ -1,0 +1,97 @@
+//! Gathers what Java needs to build the operators of an attempt.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use serde_json::{Value, json};
+use weir_common::config::Secret;
+use weir_connectors_api::Established;
+use weir_dataflow::{Error, Result};
+use weir_proto::v1;
+
+use super::protocol::LocalFile;
+use crate::control::node::Node;
+use crate::runtime::deploy::open::Site;
+use crate::runtime::region::Attempt;
+use crate::user_code::artifacts;
+use crate::user_code::java;
+
+/// The fields are those of [`super::protocol::OpenAttempt`].
+#[derive(Default)]
+pub struct Code {
+    pub plan: Option<PathBuf>,
+    pub jar_tables: Option<Secret>,
+    pub jars: Vec<PathBuf>,
+    pub files: Vec<LocalFile>,
+    pub temp_dir: PathBuf,
+}
+
+impl Code {
+    pub async fn fetch(node: &Node, attempt: &Attempt, site: &Arc<Site>) -> Result<Self> {
+        let cache = node.artifact_dir(&site.job);
+        let mut code = Self::default();
+        if let Some(job) = &site.graph.hosted {
+            let fetch = |artifact| artifacts::fetch(artifact, &job.location, &cache, &site.s3);
+            let plan = job.plan.as_ref();
+            let plan =
+                plan.ok_or_else(|| Error::Config("the hosted job has no plan".to_owned()))?;
+            code.plan = Some(fetch(plan).await?);
+            for jar in &job.jars {
+                code.jars.push(fetch(jar).await?);
+            }
+            for file in &job.files {
+                code.files.push(LocalFile {
+                    name: file.name.clone(),
+                    sha256: file.sha256.clone(),
+                    path: fetch(file).await?,
+                });
+            }
+        } else if let Some(environment) = site.graph.java.as_deref() {
+            let config = &node.options.hosted.java;
+            code.jars = java::class_path(environment, config, &cache, &site.s3).await?;
+            let site = Arc::clone(site);
+            code.jar_tables = Some(attempt.beside(move || jar_tables(&site)).await?);
+        }
+        let temp_dir = site.folder.join("tmp");
+        let failed = |error| Error::io(format!("cannot create {}", temp_dir.display()), error);
+        tokio::fs::create_dir_all(&temp_dir).await.map_err(failed)?;
+        code.temp_dir = std::path::absolute(&temp_dir).map_err(failed)?;
+        Ok(code)
+    }
+}
+
+/// A mixed job has only a Flink version, and defaults otherwise.
+pub fn settings(graph: &v1::JobGraph) -> Result<v1::HostedJob> {
+    match (&graph.hosted, &graph.java) {
+        (Some(job), _) => Ok(job.clone()),
+        (None, Some(environment)) => Ok(v1::HostedJob {
+            flink_version: environment.flink_version.clone(),
+            ..Default::default()
+        }),
+        (None, None) => Err(Error::Config(
+            "the job has hosted vertices but no Java code".to_owned(),
+        )),
+    }
+}
+
+/// Only one JVM translates the tables, but every process must know their secrets in order to redact them. Blocks.
+fn jar_tables(site: &Site) -> Result<Secret> {
+    // A secret that an earlier attempt has found is probably being replaced.
+    let established = Established::default();
+    if site.attempt.0 > 1 {
+        established.confirm();
+    }
+    let mut jars = Vec::new();
+    for jar in site.graph.jars() {
+        let (Some(table), Some(description)) = (&jar.table, &jar.description) else {
+            return Err(Error::Config(
+                "a table of a connector jar is not described".to_owned(),
+            ));
+        };
+        let table = java::table_json(table, &site.job_access)
+            .map_err(|error| established.classify("secrets", error))?;
+        let description = java::to_json(description, "JarTableDescription")?;
+        jars.push(json!({"table": table, "description": description, "uid": jar.uid}));
+    }
+    Ok(Secret(Value::Array(jars).to_string()))
+}

@@ -1,0 +1,145 @@
+//! Reports what happens to a hosted attempt, and ends all waits for Java when it fails.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use tokio::sync::watch;
+use weir_common::ids::{CheckpointId, SubtaskId};
+use weir_common::secrets::redact;
+use weir_dataflow::{Error, Result};
+
+use super::protocol::Failure;
+use crate::runtime::region::Attempt;
+use crate::runtime::subtask::{EventKind, SubtaskEvent};
+
+/// A failure's text is stored in the Raft log.
+const MAX_FAILURE_BYTES: usize = 32 << 10;
+/// The limit for commits and for closing operators. The job manager's own timeouts are shorter.
+const JAVA_TIMEOUT: Duration = Duration::from_secs(30 * 60);
+
+pub struct Reporter {
+    pub attempt: Arc<Attempt>,
+    /// The first failure.
+    failure: watch::Sender<Option<String>>,
+    running: AtomicUsize,
+}
+
+impl Reporter {
+    pub fn new(attempt: Arc<Attempt>) -> Self {
+        Self {
+            attempt,
+            failure: watch::Sender::new(None),
+            running: AtomicUsize::new(0),
+        }
+    }
+
+    pub fn is_cancelled(&self) -> bool {
+        self.attempt.cancel.is_cancelled()
+    }
+
+    /// Called once for each subtask.
+    pub fn running(&self, subtask: SubtaskId) {
+        // The job manager may trigger a checkpoint as soon as it has the last report.
+        if self.running.fetch_add(1, Ordering::AcqRel) + 1 == self.attempt.members.len() {
+            self.attempt.started.store(true, Ordering::Release);
+            let key = &self.attempt.key;
+            tracing::info!(job = %key.job, attempt = key.attempt.0, "subtasks are running");
+        }
+        self.attempt.report_running(subtask);
+    }
+
+    pub fn tell(&self, subtask: SubtaskId, kind: EventKind) {
+        let event = SubtaskEvent { subtask, kind };
+        if self.attempt.events().try_send(event).is_err() {
+            let error = Error::Internal("the attempt's event queue is full".to_owned());
+            self.fail(Some(subtask), &error);
+        }
+    }
+
+    /// Without a subtask, the first one here stands for the attempt.
+    pub fn decline(&self, subtask: Option<SubtaskId>, checkpoint: CheckpointId, reason: &str) {
+        if let Some(subtask) = self.or_first(subtask) {
+            let reason = shortened(reason);
+            self.tell(subtask, EventKind::Declined { checkpoint, reason });
+        }
+    }
+
+    pub fn fail(&self, subtask: Option<SubtaskId>, error: &Error) {
+        let failure = Failure {
+            error: error.to_string(),
+            fatal: error.is_fatal(),
+            operator: None,
+        };
+        self.fail_with(subtask, &failure);
+    }
+
+    /// Only the first failure is reported: later ones are usually its consequences.
+    pub fn fail_with(&self, subtask: Option<SubtaskId>, failure: &Failure) {
+        let Some(subtask) = self.or_first(subtask).filter(|_| !self.is_cancelled()) else {
+            return;
+        };
+        let text = shortened(&failure.error);
+        self.failure.send_if_modified(|first| {
+            if first.is_some() {
+                tracing::debug!(job = %self.attempt.key.job, %subtask, error = text, "another failure");
+                return false;
+            }
+            let operator = failure.operator.as_deref();
+            self.attempt
+                .report_failure(subtask, operator, text.clone(), failure.fatal);
+            *first = Some(text);
+            true
+        });
+    }
+
+    fn or_first(&self, subtask: Option<SubtaskId>) -> Option<SubtaskId> {
+        subtask.or_else(|| self.attempt.members.keys().next().copied())
+    }
+
+    /// Waits for Java to do `what`, unless the attempt fails or is cancelled first.
+    pub async fn wait<T>(&self, what: &str, done: impl Future<Output = T>) -> Result<T> {
+        let mut failure = self.failure.subscribe();
+        let failed = async {
+            let first = failure.wait_for(Option::is_some).await;
+            first.ok().and_then(|it| it.clone()).unwrap_or_default()
+        };
+        let message = tokio::select! {
+            biased;
+            message = failed => message,
+            value = done => return Ok(value),
+            () = self.attempt.cancel.cancelled() => "the attempt was cancelled".to_owned(),
+            () = tokio::time::sleep(JAVA_TIMEOUT) => format!("timed out waiting for {what}"),
+        };
+        Err(Error::External {
+            system: "Flink program",
+            message,
+        })
+    }
+}
+
+/// Keeps both ends, because a stack trace has its root cause at the end.
+fn shortened(text: &str) -> String {
+    let text = redact(text).to_string();
+    if text.len() <= MAX_FAILURE_BYTES {
+        return text;
+    }
+    let boundary = |from: usize| (from..text.len()).find(|at| text.is_char_boundary(*at));
+    let head = boundary(MAX_FAILURE_BYTES / 2).unwrap_or(0);
+    let tail = boundary(text.len() - MAX_FAILURE_BYTES / 2).unwrap_or(text.len());
+    format!("{}\n\t...\n{}", &text[..head], &text[tail..])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_failure_keeps_its_first_line_and_its_root_cause() {
+        let text = format!("first\n{}\nCaused by: root", "ü".repeat(100_000));
+        let short = shortened(&text);
+        assert!(short.starts_with("first\n") && short.ends_with("Caused by: root"));
+        assert!(short.len() < MAX_FAILURE_BYTES + 16);
+        assert_eq!(shortened("short"), "short");
+    }
+}

@@ -1,0 +1,36 @@
+//! Turns the wake-ups of a subtask's channels into messages, but only while Java waits for one.
+
+use std::sync::Arc;
+
+use weir_dataflow::SlotWaker;
+
+use super::mailbox::Mailbox;
+use super::protocol::ToSubtask;
+use crate::network::channel::Waiting;
+
+#[derive(Default)]
+pub struct Signals {
+    /// Read by the subtask's endpoint.
+    pub mailbox: Mailbox,
+    /// Raised when the gate had no input.
+    pub input: Waiting,
+    /// Raised when an output had no room.
+    pub output: Waiting,
+}
+
+impl Signals {
+    pub fn waker(self: &Arc<Self>) -> SlotWaker {
+        let signals = Arc::clone(self);
+        SlotWaker::calling(move || signals.wake())
+    }
+
+    /// Channels do not say whether input has arrived or room is free, so both are possible.
+    pub fn wake(&self) {
+        if self.input.take() {
+            self.mailbox.post(&ToSubtask::InputAvailable);
+        }
+        if self.output.take() {
+            self.mailbox.nudge();
+        }
+    }
+}

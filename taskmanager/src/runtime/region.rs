@@ -1,0 +1,468 @@
+//! One region of a job's attempt, as far as it runs here: its subtasks, the tasks that serve them, and its end.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::panic::AssertUnwindSafe;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
+
+use futures::FutureExt;
+use parking_lot::Mutex;
+use tokio::sync::{mpsc, watch};
+use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+use weir_common::failure::FailureLocation;
+use weir_common::ids::{AttemptId, CheckpointId, SubtaskId};
+use weir_dataflow::guard::panic_error;
+use weir_dataflow::{Error, Result};
+use weir_proto::v1;
+use weir_proto::v1::SubtaskState;
+
+use crate::network::leader::{CallError, Leader};
+use crate::runtime::alignment::AlignedSource;
+use crate::runtime::backend::SnapshotTargets;
+use crate::runtime::checkpoint::{CutQueue, cut_queue};
+use crate::runtime::meter::Meter;
+use crate::runtime::reports;
+use crate::runtime::subtask::{EventKind, RegionKey, SubtaskEvent};
+
+/// How long the end of an attempt waits for its tasks and threads.
+pub const TEAR_DOWN_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// A subtask here.
+pub struct Member {
+    pub slot: usize,
+    /// Name of its vertex.
+    pub vertex: String,
+    /// `HOST:PORT` of this task manager.
+    pub address: String,
+    /// Its counters and state.
+    pub meter: Arc<Meter>,
+    /// Reads a connector: checkpoints begin at it.
+    pub is_source: bool,
+    /// How it keeps near other sources, if it does.
+    pub alignment: Option<Arc<AlignedSource>>,
+}
+
+/// See the module's head.
+pub struct Attempt {
+    /// Which.
+    pub key: RegionKey,
+    /// The attempt that it belongs to now.
+    belongs_to: AtomicU64,
+    /// As the deployment carried it; calls replace attempt and leader term by the newest ones.
+    pub fence: v1::Fence,
+    /// Where its snapshots go.
+    pub targets: Arc<SnapshotTargets>,
+    /// Id of this task manager.
+    pub task_manager: String,
+    /// The subtasks here.
+    pub members: BTreeMap<SubtaskId, Member>,
+    /// Folder of its keyed state; removed with it, unless the region that has taken over from it goes on there.
+    pub folder: PathBuf,
+    /// Ends everything that works for it.
+    pub cancel: CancellationToken,
+    /// All that works for it.
+    pub tracker: TaskTracker,
+    /// The way to the job manager.
+    pub leader: Arc<Leader>,
+    /// All subtasks have been handed to their slots.
+    pub started: AtomicBool,
+    /// Checkpoints up to this are over, as the job manager says.
+    given_up: AtomicU64,
+    /// Subtasks that are ready to take over.
+    caught_up: watch::Sender<usize>,
+    /// Brings the subtasks up; it sees by itself that the attempt has ended, so that what it opened is closed.
+    pub bring_up: Mutex<Option<JoinHandle<()>>>,
+    events: mpsc::Sender<SubtaskEvent>,
+    reports: mpsc::Sender<v1::SubtaskReport>,
+    acknowledgements: mpsc::Sender<v1::SubtaskAcknowledgement>,
+}
+
+/// What an attempt is made of.
+pub struct AttemptParts {
+    /// See [`Attempt::key`].
+    pub key: RegionKey,
+    /// See [`Attempt::fence`].
+    pub fence: v1::Fence,
+    /// See [`Attempt::targets`].
+    pub targets: Arc<SnapshotTargets>,
+    /// See [`Attempt::task_manager`].
+    pub task_manager: String,
+    /// See [`Attempt::members`].
+    pub members: BTreeMap<SubtaskId, Member>,
+    /// See [`Attempt::folder`].
+    pub folder: PathBuf,
+    /// See [`Attempt::leader`].
+    pub leader: Arc<Leader>,
+}
+
+impl Attempt {
+    /// Starts the tasks that serve the subtasks.
+    pub fn start(parts: AttemptParts) -> Arc<Self> {
+        let count = parts.members.len();
+        // Each subtask reports RUNNING, its end and at most one failure from each side, and has few checkpoints under way.
+        let (events, event_inbox) = mpsc::channel(64 + 16 * count);
+        let (reports, report_inbox) = mpsc::channel(16 + 8 * count);
+        let (acknowledgements, acknowledged) = mpsc::channel(count.max(1));
+        let attempt = Arc::new(Self {
+            belongs_to: AtomicU64::new(parts.key.attempt.0),
+            key: parts.key,
+            fence: parts.fence,
+            targets: parts.targets,
+            task_manager: parts.task_manager,
+            members: parts.members,
+            folder: parts.folder,
+            cancel: CancellationToken::new(),
+            tracker: TaskTracker::new(),
+            leader: parts.leader,
+            started: AtomicBool::new(false),
+            given_up: AtomicU64::new(0),
+            caught_up: watch::Sender::new(0),
+            bring_up: Mutex::new(None),
+            events,
+            reports,
+            acknowledgements,
+        });
+        let own = Arc::clone(&attempt);
+        attempt.spawn(async move { own.serve_events(event_inbox).await });
+        let own = Arc::clone(&attempt);
+        attempt.spawn(async move { reports::reports(&own, report_inbox).await });
+        let own = Arc::clone(&attempt);
+        attempt.spawn(async move { reports::acknowledgements(&own, acknowledged).await });
+        attempt
+    }
+
+    /// Whether the job has a folder for checkpoints. Without, its sinks are committed when it finishes.
+    pub fn takes_checkpoints(&self) -> bool {
+        self.targets.checkpoints.is_some()
+    }
+
+    /// Runs a task until it ends or the attempt does.
+    pub fn spawn(self: &Arc<Self>, work: impl Future<Output = ()> + Send + 'static) {
+        let work = self.failing_on_panic(Box::pin(work));
+        let cancel = self.cancel.clone();
+        self.tracker.spawn(async move {
+            tokio::select! {
+                biased;
+                () = cancel.cancelled() => {}
+                () = work => {}
+            }
+        });
+    }
+
+    /// Makes a panic of `work` fail the attempt, which would otherwise wait for the task forever.
+    pub fn failing_on_panic<F: Future<Output = ()>>(
+        self: &Arc<Self>,
+        work: F,
+    ) -> impl Future<Output = ()> + use<F> {
+        let own = Arc::clone(self);
+        AssertUnwindSafe(work).catch_unwind().map(move |result| {
+            if let Err(panic) = result {
+                own.fail_any(panic_error(&*panic));
+            }
+        })
+    }
+
+    /// For a failure that belongs to no particular subtask.
+    fn fail_any(&self, error: Error) {
+        if let Some(subtask) = self.members.keys().next() {
+            self.report_failed(*subtask, error);
+        }
+    }
+
+    /// Does something on a thread that may block.
+    ///
+    /// # Errors
+    /// Its own. A panic becomes one, and also fails the attempt, because it may have left an
+    /// operator in any state.
+    pub async fn beside<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> Result<T> + Send + 'static,
+    ) -> Result<T> {
+        let span = weir_common::job_logs::span(&self.key.job);
+        let work = move || span.in_scope(work);
+        let done = self.tracker.spawn_blocking(work).await;
+        done.unwrap_or_else(|error| match error.try_into_panic() {
+            Ok(panic) => {
+                self.fail_any(panic_error(&*panic));
+                Err(panic_error(&*panic))
+            }
+            Err(error) => Err(Error::Internal(error.to_string())),
+        })
+    }
+
+    /// One more subtask is ready to take over from its predecessors.
+    pub fn note_caught_up(&self) {
+        self.caught_up.send_modify(|count| *count += 1);
+    }
+
+    /// Waits until all are; false if it has ended before.
+    pub async fn has_caught_up(&self) -> bool {
+        let mut caught_up = self.caught_up.subscribe();
+        let all = caught_up.wait_for(|count| *count == self.members.len());
+        self.cancel.run_until_cancelled(all).await.is_some()
+    }
+
+    /// Where subtasks tell what happens to them.
+    pub fn events(&self) -> mpsc::Sender<SubtaskEvent> {
+        self.events.clone()
+    }
+
+    /// The attempt that it belongs to now.
+    pub fn belongs_to(&self) -> AttemptId {
+        AttemptId(self.belongs_to.load(Ordering::Acquire))
+    }
+
+    /// It runs on in the job's next attempt.
+    pub fn go_on_in(&self, attempt: AttemptId) {
+        self.belongs_to.store(attempt.0, Ordering::Release);
+    }
+
+    /// Whether all its subtasks are of these vertices.
+    pub fn is_within(&self, vertices: &BTreeSet<u32>) -> bool {
+        let mut own = self.members.keys();
+        !vertices.is_empty() && own.all(|subtask| vertices.contains(&subtask.vertex.0))
+    }
+
+    /// All its subtasks run, or have seen the end of their data.
+    pub fn is_sound(&self) -> bool {
+        let sound = |member: &Member| {
+            matches!(
+                member.meter.state(),
+                SubtaskState::Running | SubtaskState::EndOfData
+            )
+        };
+        self.is_started() && !self.cancel.is_cancelled() && self.members.values().all(sound)
+    }
+
+    /// The fence with the newest leader term, for the attempt that it belongs to now.
+    pub fn fence_at(&self, term: weir_common::ids::LeaderTerm) -> v1::Fence {
+        v1::Fence {
+            attempt: self.belongs_to().0,
+            leader_term: term.0,
+            ..self.fence.clone()
+        }
+    }
+
+    /// For heartbeats.
+    pub fn status(&self) -> v1::RunningAttempt {
+        v1::RunningAttempt {
+            job_id: self.key.job.to_string(),
+            attempt: self.belongs_to().0,
+            subtasks: self.members.values().map(|m| m.meter.status()).collect(),
+            activity: self.members.values().map(|m| m.meter.activity()).collect(),
+        }
+    }
+
+    /// Whether all of these have emitted everything (or have ended).
+    pub fn have_ended(&self, subtasks: &[SubtaskId]) -> bool {
+        subtasks.iter().all(|id| {
+            self.members.get(id).is_none_or(|member| {
+                matches!(
+                    member.meter.state(),
+                    SubtaskState::EndOfData | SubtaskState::Finished | SubtaskState::Canceled
+                )
+            })
+        })
+    }
+
+    /// The subtask takes part from now on.
+    pub fn report_running(&self, subtask: SubtaskId) {
+        if let Some(member) = self.members.get(&subtask)
+            && member.meter.state() == SubtaskState::Deploying
+        {
+            member.meter.set_state(SubtaskState::Running);
+            self.report_state(subtask, SubtaskState::Running);
+        }
+    }
+
+    /// The subtask has failed outside of its slot.
+    pub fn report_failed(&self, subtask: SubtaskId, error: Error) {
+        self.report_failed_in(subtask, None, &error);
+    }
+
+    /// Without an operator, the failure is attributed to the whole vertex.
+    fn report_failed_in(&self, subtask: SubtaskId, operator: Option<&str>, error: &Error) {
+        self.report_failure(subtask, operator, error.to_string(), error.is_fatal());
+    }
+
+    /// `text` must not contain secrets. A `fatal` failure is not retried.
+    pub fn report_failure(
+        &self,
+        subtask: SubtaskId,
+        operator: Option<&str>,
+        mut text: String,
+        fatal: bool,
+    ) {
+        if let Some(member) = self.members.get(&subtask) {
+            member.meter.set_state(SubtaskState::Failed);
+            let operator = operator.unwrap_or(&member.vertex);
+            tracing::warn!(
+                job = %self.key.job, attempt = self.belongs_to().0, %subtask, operator,
+                address = %member.address, error = %text, "subtask failed"
+            );
+            let location = FailureLocation {
+                operator,
+                subtask: subtask.index,
+                address: &member.address,
+            };
+            text = location.append_to(&text);
+        }
+        let report = v1::SubtaskReport {
+            state: SubtaskState::Failed.into(),
+            fatal,
+            error: text,
+            ..Default::default()
+        };
+        self.report(subtask, report);
+    }
+
+    fn report_state(&self, subtask: SubtaskId, state: SubtaskState) {
+        let report = v1::SubtaskReport {
+            state: state.into(),
+            ..Default::default()
+        };
+        self.report(subtask, report);
+    }
+
+    fn report(&self, subtask: SubtaskId, mut report: v1::SubtaskReport) {
+        report.subtask = Some(subtask.into());
+        if self.reports.try_send(report).is_err() && !self.cancel.is_cancelled() {
+            // The heartbeat tells the state, too; only the text is lost.
+            tracing::warn!(job = %self.key.job, %subtask, "the report queue is full; dropping a subtask report");
+        }
+    }
+
+    async fn serve_events(self: &Arc<Self>, mut inbox: mpsc::Receiver<SubtaskEvent>) {
+        let mut queues: HashMap<SubtaskId, CutQueue> = HashMap::new();
+        while let Some(SubtaskEvent { subtask, kind }) = inbox.recv().await {
+            match kind {
+                EventKind::EndOfData => self.report_state(subtask, SubtaskState::EndOfData),
+                EventKind::Failed(error, operator) => {
+                    self.report_failed_in(subtask, operator.as_deref(), &error);
+                }
+                EventKind::Cut(cut) => {
+                    let queue = queues
+                        .entry(subtask)
+                        .or_insert_with(|| cut_queue(self, subtask));
+                    if queue.try_send(cut).is_err() {
+                        let error = Error::Internal("too many concurrent checkpoints".to_owned());
+                        self.report_failed(subtask, error);
+                    }
+                }
+                EventKind::Departed(departure) => {
+                    self.tracker.spawn_blocking(move || departure.complete());
+                }
+                EventKind::Declined { checkpoint, reason } => {
+                    let own = Arc::clone(self);
+                    self.spawn(async move { own.decline(subtask, checkpoint.0, reason).await });
+                }
+            }
+        }
+    }
+
+    /// Tells the job manager that a subtask's part of a checkpoint is complete; waits only while many others do.
+    pub async fn acknowledge(&self, done: v1::SubtaskAcknowledgement) {
+        let member = done
+            .subtask
+            .and_then(|id| self.members.get(&SubtaskId::from(id)));
+        if let Some(member) = member {
+            member.meter.record_acknowledged(done.checkpoint_id);
+        }
+        // Its other end lives as long as the attempt.
+        let _ = self.acknowledgements.send(done).await;
+    }
+
+    /// The job manager has given a checkpoint up.
+    pub fn note_given_up(&self, checkpoint: CheckpointId) {
+        self.given_up.fetch_max(checkpoint.0, Ordering::AcqRel);
+    }
+
+    /// See [`Self::note_given_up`].
+    pub fn has_given_up(&self, checkpoint: CheckpointId) -> bool {
+        checkpoint.0 <= self.given_up.load(Ordering::Acquire)
+    }
+
+    /// Tells the job manager that a checkpoint can't be taken, unless it knows that.
+    pub async fn decline(&self, subtask: SubtaskId, checkpoint: u64, reason: String) {
+        if self.has_given_up(CheckpointId(checkpoint)) {
+            tracing::debug!(job = %self.key.job, %subtask, checkpoint, reason, "checkpoint upload finished after the checkpoint was aborted");
+            return;
+        }
+        tracing::warn!(job = %self.key.job, %subtask, checkpoint, reason, "checkpoint declined");
+        let answer = self
+            .leader
+            .call("DeclineCheckpoint", &self.cancel, |mut client, term| {
+                let request = v1::DeclineCheckpointRequest {
+                    fence: Some(self.fence_at(term)),
+                    task_manager_id: self.task_manager.clone(),
+                    checkpoint_id: checkpoint,
+                    subtask: Some(subtask.into()),
+                    reason: reason.clone(),
+                };
+                async move { client.decline_checkpoint(request).await }
+            })
+            .await;
+        self.note(answer.err(), "decline");
+    }
+
+    /// Logs what became of a call that nobody waits for.
+    pub fn note(&self, error: Option<CallError>, what: &'static str) {
+        match error {
+            None | Some(CallError::GivenUp) => {}
+            Some(error) => {
+                tracing::warn!(job = %self.key.job, attempt = self.key.attempt.0, what, %error, "aborted");
+            }
+        }
+    }
+
+    /// Ends everything that works for the attempt, and waits until nothing can be added to a slot any more.
+    pub async fn stop(&self) {
+        self.cancel.cancel();
+        // Neither its snapshots nor its restore are of use; the next attempt waits for the end of both.
+        self.targets.transfers.give_up();
+        let bring_up = self.bring_up.lock().take();
+        if let Some(bring_up) = bring_up
+            && tokio::time::timeout(TEAR_DOWN_TIMEOUT, bring_up)
+                .await
+                .is_err()
+        {
+            tracing::warn!(job = %self.key.job, attempt = self.key.attempt.0, "subtasks of an ended attempt are still being opened");
+        }
+    }
+
+    /// Waits for everything that works for the attempt, after [`Self::stop`].
+    pub async fn settle(&self, state: SubtaskState) {
+        self.tracker.close();
+        if tokio::time::timeout(TEAR_DOWN_TIMEOUT, self.tracker.wait())
+            .await
+            .is_err()
+        {
+            tracing::warn!(job = %self.key.job, attempt = self.key.attempt.0, "background work of an ended attempt is still running; its directory is removed \
+                 at the next start");
+        }
+        for member in self.members.values() {
+            if member.meter.state() != SubtaskState::Failed {
+                member.meter.set_state(state);
+            }
+        }
+    }
+
+    /// Removes what was made in its folder since that was set aside.
+    pub async fn remove_folder(&self) {
+        match tokio::fs::remove_dir_all(&self.folder).await {
+            Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
+                tracing::warn!(folder = %self.folder.display(), %error, "failed to remove the attempt's directory");
+            }
+            _ => {}
+        }
+    }
+
+    /// All subtasks run in their slots.
+    pub fn is_started(&self) -> bool {
+        self.started.load(Ordering::Acquire)
+    }
+}

@@ -1,0 +1,377 @@
+//! A slot: one thread that steps its subtasks in turn and sleeps when none has anything to do.
+
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+use crossbeam_channel::{Receiver, Sender, TrySendError};
+use crossbeam_utils::sync::Parker;
+use parking_lot::Mutex;
+use tokio::sync::oneshot;
+use weir_common::ids::{CheckpointId, SubtaskId};
+pub use weir_dataflow::guard::guarded;
+use weir_dataflow::{Barrier, Deferred, Error, Result, SlotWaker};
+
+use crate::memory::governor::release_thread_memory;
+use crate::runtime::chain::OperatorCut;
+use crate::runtime::ending::Ending;
+use crate::runtime::subtask::{Progress, RegionKey, Subtask};
+
+/// Longest sleep without subtasks; commands wake the thread.
+const PARK_EMPTY: Duration = Duration::from_secs(1);
+/// A slot releases the free memory of its thread after this much work or backpressure, and otherwise at the longer interval.
+/// Allocations are slow after a release.
+const RELEASE: Duration = Duration::from_millis(20);
+const RELEASE_IDLE: Duration = Duration::from_millis(500);
+/// Commands that wait for the thread.
+const COMMANDS: usize = 256;
+/// How long a command waits for room among them.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// What a slot's thread is told.
+pub enum SlotCommand {
+    /// Runs this subtask from now on.
+    Add(Box<Subtask>),
+    /// A checkpoint begins at a source. Answers whether the subtask is here.
+    Trigger {
+        /// Of which region.
+        region: RegionKey,
+        /// Which source.
+        subtask: SubtaskId,
+        /// What it emits.
+        barrier: Barrier,
+        /// See above.
+        reply: oneshot::Sender<bool>,
+    },
+    /// A checkpoint is complete: answers with the commits of each subtask of the region.
+    Completed {
+        /// Of which region.
+        region: RegionKey,
+        /// Which checkpoint.
+        checkpoint: CheckpointId,
+        /// See above.
+        reply: oneshot::Sender<Vec<(SubtaskId, Deferred<()>)>>,
+    },
+    /// Everything has ended and no checkpoint is taken: answers with the cut of each subtask of the region.
+    LastCut {
+        /// Of which region.
+        region: RegionKey,
+        /// A number for the sinks.
+        checkpoint: CheckpointId,
+        /// See above.
+        reply: oneshot::Sender<Vec<(SubtaskId, Vec<OperatorCut>)>>,
+    },
+    /// A checkpoint is given up.
+    Aborted {
+        /// Of which region.
+        region: RegionKey,
+        /// Which checkpoint.
+        checkpoint: CheckpointId,
+    },
+    /// Something that these subtasks need has failed outside of the thread.
+    Fail {
+        /// Of which region.
+        region: RegionKey,
+        /// Which subtasks.
+        subtasks: Vec<SubtaskId>,
+        /// Becomes their error.
+        message: String,
+    },
+    /// Calls a subtask, if it runs.
+    Visit {
+        /// Of which region.
+        region: RegionKey,
+        /// Which subtask.
+        subtask: SubtaskId,
+        /// Must not block.
+        visit: Box<dyn FnOnce(&mut Subtask) + Send>,
+    },
+    /// Hands the region's subtasks back, to be closed elsewhere.
+    Remove {
+        /// Which region.
+        region: RegionKey,
+        /// See above.
+        reply: oneshot::Sender<Vec<Subtask>>,
+    },
+    /// Ends the thread.
+    Stop,
+}
+
+/// A slot as the rest of the process sees it. Ends its thread when dropped.
+pub struct Slot {
+    commands: Sender<SlotCommand>,
+    waker: SlotWaker,
+    thread: Mutex<Option<JoinHandle<()>>>,
+}
+
+/// The slot takes no commands: its thread is gone or stuck.
+#[derive(Debug, thiserror::Error)]
+#[error("the slot thread is not responding")]
+pub struct SlotGone;
+
+impl Slot {
+    /// Starts the thread.
+    pub fn start(index: usize) -> std::io::Result<Self> {
+        let (commands, inbox) = crossbeam_channel::bounded(COMMANDS);
+        let parker = Parker::new();
+        let waker = SlotWaker::new(parker.unparker().clone());
+        let thread = std::thread::Builder::new()
+            .name(format!("slot-{index}"))
+            .spawn(move || SlotThread::new(inbox, parker).run())?;
+        Ok(Self {
+            commands,
+            waker,
+            thread: Mutex::new(Some(thread)),
+        })
+    }
+
+    /// Wakes the thread.
+    pub fn waker(&self) -> SlotWaker {
+        self.waker.clone()
+    }
+
+    /// Hands a command over; waits for room, not for its execution.
+    pub async fn send(&self, command: SlotCommand) -> std::result::Result<(), SlotGone> {
+        let mut command = command;
+        let deadline = tokio::time::Instant::now() + COMMAND_TIMEOUT;
+        loop {
+            command = match self.commands.try_send(command) {
+                Ok(()) => {
+                    self.waker.wake();
+                    return Ok(());
+                }
+                Err(TrySendError::Full(command)) => command,
+                Err(TrySendError::Disconnected(_)) => return Err(SlotGone),
+            };
+            if tokio::time::Instant::now() >= deadline {
+                return Err(SlotGone);
+            }
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    }
+
+    /// Ends the thread and waits for it. Blocks; a second call does nothing.
+    pub fn stop(&self) {
+        let Some(thread) = self.thread.lock().take() else {
+            return;
+        };
+        // A full queue empties as long as the thread lives; without it, the thread has ended.
+        let _ = self
+            .commands
+            .send_timeout(SlotCommand::Stop, COMMAND_TIMEOUT);
+        self.waker.wake();
+        if thread.join().is_err() {
+            tracing::error!("a slot's thread had panicked");
+        }
+    }
+}
+
+impl Drop for Slot {
+    fn drop(&mut self) {
+        self.stop();
+    }
+}
+
+struct SlotThread {
+    inbox: Receiver<SlotCommand>,
+    parker: Parker,
+    running: Vec<Subtask>,
+    /// Ended with an error. They keep their channels until the attempt is torn down, so that the subtasks around them do not
+    /// report broken channels over the real cause.
+    failed: Vec<Subtask>,
+    /// Whether a subtask has been blocked since `released_at`.
+    was_blocked: bool,
+    /// For how long the thread has been parked since then.
+    parked: Duration,
+    released_at: Instant,
+}
+
+impl SlotThread {
+    fn new(inbox: Receiver<SlotCommand>, parker: Parker) -> Self {
+        Self {
+            inbox,
+            parker,
+            running: Vec::new(),
+            failed: Vec::new(),
+            was_blocked: false,
+            parked: Duration::ZERO,
+            released_at: Instant::now(),
+        }
+    }
+
+    fn run(mut self) {
+        loop {
+            while let Ok(command) = self.inbox.try_recv() {
+                if matches!(command, SlotCommand::Stop) {
+                    return self.close_all();
+                }
+                // Calls into subtasks have guards of their own. This one covers destructors.
+                let executed = guarded(|| {
+                    self.execute(command);
+                    Ok(())
+                });
+                if let Err(error) = executed {
+                    tracing::error!(%error, "a slot command failed");
+                }
+            }
+            let busy = self.step_all();
+            self.release_memory_if_due();
+            if !busy {
+                let pauses = self.running.iter().map(Subtask::longest_pause);
+                let parked_at = Instant::now();
+                self.parker.park_timeout(pauses.min().unwrap_or(PARK_EMPTY));
+                self.parked += parked_at.elapsed();
+            }
+        }
+    }
+
+    /// Other threads free the batches of an idle slot, too.
+    fn release_memory_if_due(&mut self) {
+        let interval = if self.was_blocked {
+            RELEASE
+        } else {
+            RELEASE_IDLE.min(RELEASE + self.parked)
+        };
+        if self.released_at.elapsed() >= interval {
+            release_thread_memory();
+            (self.released_at, self.was_blocked, self.parked) =
+                (Instant::now(), false, Duration::ZERO);
+        }
+    }
+
+    /// Whether any subtask was busy.
+    fn step_all(&mut self) -> bool {
+        let mut busy = false;
+        let mut index = 0;
+        while index < self.running.len() {
+            match guarded(|| self.running[index].step()) {
+                Ok(progress) => {
+                    busy |= progress == Progress::Busy;
+                    self.was_blocked |= progress == Progress::Blocked;
+                    index += 1;
+                }
+                Err(error) => self.fail(index, error),
+            }
+        }
+        busy
+    }
+
+    fn fail(&mut self, index: usize, error: Error) {
+        let mut subtask = self.running.remove(index);
+        subtask.fail(error);
+        self.failed.push(subtask);
+    }
+
+    /// Calls `call` for each running subtask of a region; an error fails the subtask.
+    fn for_each(&mut self, region: &RegionKey, mut call: impl FnMut(&mut Subtask) -> Result<()>) {
+        let mut index = 0;
+        while index < self.running.len() {
+            let subtask = &mut self.running[index];
+            if subtask.region() != region {
+                index += 1;
+                continue;
+            }
+            match guarded(|| call(subtask)) {
+                Ok(()) => index += 1,
+                Err(error) => self.fail(index, error),
+            }
+        }
+    }
+
+    fn execute(&mut self, command: SlotCommand) {
+        match command {
+            SlotCommand::Add(subtask) => self.running.push(*subtask),
+            SlotCommand::Trigger {
+                region,
+                subtask: id,
+                barrier,
+                reply,
+            } => {
+                let mut found = false;
+                self.for_each(&region, |subtask| {
+                    if subtask.id() != id {
+                        return Ok(());
+                    }
+                    found = true;
+                    subtask.trigger(barrier.clone())
+                });
+                // Nobody listens any more when the call was given up.
+                let _ = reply.send(found);
+            }
+            SlotCommand::Completed {
+                region,
+                checkpoint,
+                reply,
+            } => {
+                let mut commits = Vec::new();
+                self.for_each(&region, |subtask| {
+                    let own = subtask.checkpoint_completed(checkpoint)?;
+                    commits.extend(own.into_iter().map(|commit| (subtask.id(), commit)));
+                    Ok(())
+                });
+                let _ = reply.send(commits);
+            }
+            SlotCommand::LastCut {
+                region,
+                checkpoint,
+                reply,
+            } => {
+                let mut cuts = Vec::new();
+                self.for_each(&region, |subtask| {
+                    cuts.push((subtask.id(), subtask.last_cut(checkpoint)?));
+                    Ok(())
+                });
+                let _ = reply.send(cuts);
+            }
+            SlotCommand::Aborted { region, checkpoint } => self.for_each(&region, |subtask| {
+                subtask.checkpoint_aborted(checkpoint);
+                Ok(())
+            }),
+            SlotCommand::Fail {
+                region,
+                subtasks,
+                message,
+            } => self.for_each(&region, |subtask| {
+                if !subtasks.contains(&subtask.id()) {
+                    return Ok(());
+                }
+                Err(Error::External {
+                    system: "exchange",
+                    message: message.clone(),
+                })
+            }),
+            SlotCommand::Visit {
+                region,
+                subtask: id,
+                visit,
+            } => {
+                let mut visit = Some(visit);
+                self.for_each(&region, |subtask| {
+                    if let Some(visit) = visit.take_if(|_| subtask.id() == id) {
+                        visit(subtask);
+                    }
+                    Ok(())
+                });
+            }
+            SlotCommand::Remove { region, reply } => {
+                let of_region = |subtask: &mut Subtask| *subtask.region() == region;
+                let mut removed: Vec<_> = self.running.extract_if(.., of_region).collect();
+                removed.extend(self.failed.extract_if(.., of_region));
+                let _ = reply.send(removed);
+            }
+            SlotCommand::Stop => {}
+        }
+    }
+
+    fn close_all(&mut self) {
+        for subtask in self.running.iter_mut().chain(&mut self.failed) {
+            close(subtask, Ending::Attempt);
+        }
+    }
+}
+
+/// Closes a subtask; a panic of a connector or operator ends here.
+pub fn close(subtask: &mut Subtask, ending: Ending) {
+    if let Err(error) = guarded(|| subtask.close(ending)) {
+        tracing::warn!(subtask = %subtask.id(), %error, "closing a subtask failed");
+    }
+}

@@ -1,0 +1,413 @@
+//! The life of one job's worker process, and what the task manager knows about it.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::net::UnixStream;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, timeout};
+use tokio_util::sync::CancellationToken;
+use tonic::Status;
+use weir_common::config::Config;
+use weir_common::failure::FailureLocation;
+use weir_common::ids::JobId;
+use weir_common::job_memory::Need;
+use weir_common::metric_names::{WORKER_FAILURES, WORKERS};
+use weir_common::worker_settings::WorkerSettings;
+use weir_proto::transport::{Channel, Credentials};
+use weir_proto::v1;
+use weir_proto::v1::SubtaskState;
+
+use super::access::TableAccess;
+use super::cause::{Cause, fit_in_status};
+use super::process::{Directory, Launch, Process};
+use super::protocol::{Assignment, JobAssignment, Report};
+use super::sizing::Memory;
+use super::{loopback, relay};
+use crate::control::node::Node;
+use crate::memory::account::Account;
+use crate::runtime::alignment::Relayed;
+use crate::runtime::copies::COPIES;
+
+/// A worker without an attempt waits this long for the next one, to keep its compiled code.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long other task managers are kept from noticing a death, so that the job manager first
+/// learns the cause and not just its effects.
+pub const REPORT_HEAD_START: Duration = Duration::from_secs(3);
+
+/// An attempt that was deployed to a worker.
+pub struct Deployed {
+    pub fence: v1::Fence,
+    pub task_managers: Vec<v1::TaskManagerLocation>,
+    /// The subtask that is reported as failed if the worker dies, and the name of its vertex.
+    pub first_subtask: (v1::SubtaskId, String),
+    /// `None` while it is being cancelled.
+    pub status: Mutex<Option<v1::RunningAttempt>>,
+    /// Cancelled when the attempt is gone from this task manager.
+    pub gone: CancellationToken,
+    /// Also cancelled when its worker has died. Ends its relayed streams.
+    pub stopped: CancellationToken,
+    /// Where the rows of its queries go, by their tokens.
+    pub result_addresses: BTreeMap<String, String>,
+    pub alignment: Mutex<Relayed>,
+}
+
+impl Deployed {
+    /// The alignment groups that belong to this attempt.
+    pub fn own_groups(&self, groups: &[v1::AlignedGroup]) -> Vec<v1::AlignedGroup> {
+        let is_own = |group: &&v1::AlignedGroup| {
+            group.job_id == self.fence.job_id && group.attempt == self.fence.attempt
+        };
+        groups.iter().filter(is_own).cloned().collect()
+    }
+}
+
+#[derive(Clone)]
+enum Phase {
+    Starting,
+    /// With the worker's address and a channel to it.
+    Ready(String, Channel),
+    /// With the message for callers.
+    Ended(String),
+}
+
+struct State {
+    attempt: Option<Arc<Deployed>>,
+    idle_since: Instant,
+    reported_at: Instant,
+    metrics: Arc<str>,
+    /// It takes no further attempt.
+    is_retired: bool,
+    killed_for: Option<Cause>,
+}
+
+/// A job's worker.
+pub struct Worker {
+    pub job: JobId,
+    pub slots: usize,
+    /// Set for a mixed job.
+    pub access: Option<TableAccess>,
+    need: Need,
+    settings: WorkerSettings,
+    account: Option<Arc<Account>>,
+    token: String,
+    state: Mutex<State>,
+    phase: watch::Sender<Phase>,
+    stop: CancellationToken,
+}
+
+impl Worker {
+    /// Starts the process in the background, for this first attempt.
+    pub fn start(
+        node: &Arc<Node>,
+        config: &Arc<Config>,
+        job: JobId,
+        graph: Option<&v1::JobGraph>,
+        slots: usize,
+        access: Option<TableAccess>,
+        attempt: Arc<Deployed>,
+    ) -> Arc<Self> {
+        let state = State {
+            attempt: Some(attempt),
+            idle_since: Instant::now(),
+            reported_at: Instant::now(),
+            metrics: Arc::from(""),
+            is_retired: false,
+            killed_for: None,
+        };
+        let worker = Arc::new(Self {
+            job,
+            slots,
+            access,
+            need: graph.map(Need::of).unwrap_or_default(),
+            settings: graph
+                .map(|graph| WorkerSettings::of(&graph.options))
+                .unwrap_or_default(),
+            account: node.account.clone(),
+            token: loopback::new_token(),
+            state: Mutex::new(state),
+            phase: watch::Sender::new(Phase::Starting),
+            stop: node.shutdown.child_token(),
+        });
+        let supervising = Arc::clone(&worker).supervise(Arc::clone(node), Arc::clone(config));
+        node.tracker.spawn(supervising);
+        worker
+    }
+
+    pub fn attempt(&self) -> Option<Arc<Deployed>> {
+        self.state.lock().attempt.clone()
+    }
+
+    /// Gives an idle worker its next attempt. Returns false if it cannot take one.
+    pub fn assign(&self, attempt: &Arc<Deployed>) -> bool {
+        let mut state = self.state.lock();
+        assert!(
+            state.attempt.is_none(),
+            "a worker runs one attempt at a time"
+        );
+        if !state.is_retired {
+            state.attempt = Some(Arc::clone(attempt));
+        }
+        !state.is_retired
+    }
+
+    /// Forgets an attempt, if it is still the current one.
+    pub fn release(&self, attempt: &Arc<Deployed>) {
+        let mut state = self.state.lock();
+        if state
+            .attempt
+            .take_if(|own| Arc::ptr_eq(own, attempt))
+            .is_some()
+        {
+            state.idle_since = Instant::now();
+        }
+        attempt.gone.cancel();
+    }
+
+    /// Ends the process if it has been without an attempt for at least `idle`.
+    pub fn retire_if_idle(&self, idle: Duration) {
+        let mut state = self.state.lock();
+        if state.attempt.is_none() && state.idle_since.elapsed() >= idle {
+            state.is_retired = true;
+            self.stop.cancel();
+        }
+    }
+
+    /// Ends the process as a failure.
+    pub fn kill(&self, cause: Cause) {
+        let mut state = self.state.lock();
+        state.is_retired = true;
+        state.killed_for.get_or_insert(cause);
+        self.stop.cancel();
+    }
+
+    /// The time since the worker's last report.
+    pub fn silence(&self) -> Duration {
+        self.state.lock().reported_at.elapsed()
+    }
+
+    pub fn metrics(&self) -> Arc<str> {
+        Arc::clone(&self.state.lock().metrics)
+    }
+
+    pub fn credentials(&self) -> Result<Credentials, Status> {
+        loopback::credentials(&self.token).map_err(|error| Status::internal(error.to_string()))
+    }
+
+    /// Waits until the worker listens, and returns its address and a shared channel.
+    pub async fn ready(&self) -> Result<(String, Channel), Status> {
+        let mut phases = self.phase.subscribe();
+        let phase = phases.wait_for(|it| !matches!(it, Phase::Starting)).await;
+        match phase.as_deref() {
+            Ok(Phase::Ready(address, channel)) => Ok((address.clone(), channel.clone())),
+            Ok(Phase::Ended(message)) => Err(ended_status(message)),
+            _ => Err(Status::internal("the worker has no supervisor")),
+        }
+    }
+
+    /// Waits until the process is gone and its failure has been reported.
+    pub async fn ended(&self) -> Status {
+        let mut phases = self.phase.subscribe();
+        let phase = phases.wait_for(|it| matches!(it, Phase::Ended(_))).await;
+        match phase.as_deref() {
+            Ok(Phase::Ended(message)) => ended_status(message),
+            _ => Status::internal("the worker has no supervisor"),
+        }
+    }
+
+    async fn supervise(self: Arc<Self>, node: Arc<Node>, config: Arc<Config>) {
+        let count = metrics::gauge!(WORKERS);
+        count.increment(1.0);
+        let ran = self.run(&node, &config).await;
+        count.decrement(1.0);
+        let cannot_start = |error| Some(Cause::internal(format!("it cannot be started: {error}")));
+        let failure = ran.unwrap_or_else(cannot_start);
+        let attempt = {
+            let mut state = self.state.lock();
+            (state.is_retired, state.metrics) = (true, Arc::from(""));
+            state.attempt.clone()
+        };
+        let message = self.log_end(failure.as_ref());
+        let reporting = async {
+            if let (Some(attempt), Some(_)) = (&attempt, &failure) {
+                report_failure(&node, attempt, &message).await;
+            }
+        };
+        let mut reporting = std::pin::pin!(reporting);
+        let is_reported = timeout(REPORT_HEAD_START, &mut reporting).await.is_ok();
+        self.phase.send_replace(Phase::Ended(message.clone()));
+        if let Some(attempt) = &attempt {
+            attempt.stopped.cancel();
+            let remaining = async {
+                if !is_reported {
+                    reporting.await;
+                }
+                attempt.gone.cancelled().await;
+            };
+            node.shutdown.run_until_cancelled(remaining).await;
+        }
+        node.workers.remove(&self);
+    }
+
+    /// Returns the message for the job manager.
+    fn log_end(&self, failure: Option<&Cause>) -> String {
+        let Some(cause) = failure else {
+            tracing::info!(job = %self.job, "worker process stopped");
+            return "the job's worker process was stopped".to_owned();
+        };
+        let message = format!("the job's worker process failed: {}", cause.message);
+        metrics::counter!(WORKER_FAILURES, "cause" => cause.kind).increment(1);
+        tracing::error!(job = %self.job, "{message}");
+        message
+    }
+
+    /// Runs the process to its end. Returns `None` if it was stopped because it is not needed.
+    async fn run(self: &Arc<Self>, node: &Arc<Node>, config: &Config) -> io::Result<Option<Cause>> {
+        let directory = Directory::create(node)?;
+        // Local copies of checkpoint files outlive the worker.
+        let copies = std::path::absolute(node.folder.join(COPIES))?;
+        std::fs::create_dir_all(&copies)?;
+        std::os::unix::fs::symlink(copies, directory.path().join(COPIES))?;
+        let (listener, relay_address) = loopback::listen().await?;
+        let _relay = relay::serve(node, self, listener, &self.token);
+        let memory_bytes = node.options.config.memory_bytes;
+        let usual = Memory::of(&config.worker, memory_bytes, self.slots, node.slots.len());
+        let grant = self
+            .account
+            .as_ref()
+            .map(|account| account.grant(self.job.as_str(), self.need, self.slots));
+        let launch = Launch {
+            parent: config,
+            directory: directory.path(),
+            job: self.job.as_str(),
+            slots: self.slots,
+            memory: usual.fitted(&config.worker, self.need, self.slots),
+            settings: &self.settings,
+        };
+        let assignment = Assignment::Job(JobAssignment {
+            job_id: self.job.to_string(),
+            task_manager_id: node.id.clone(),
+            task_manager_address: node.address.clone(),
+            relay: relay_address,
+            token: self.token.clone(),
+            state_cache_bytes: launch.memory.state_cache_bytes(),
+            access: self.access.clone(),
+        });
+        let (mut process, mut socket) = Process::start(&launch, assignment, grant).await?;
+        tracing::info!(
+            job = %self.job, pid = process.id(), slots = self.slots,
+            heap_mib = launch.memory.heap_bytes >> 20, "worker process started"
+        );
+        let patience = Duration::from_millis(config.worker.heartbeat_timeout_ms);
+        let has_exited = tokio::select! {
+            biased;
+            () = process.exiting() => true,
+            () = self.stop.cancelled() => false,
+            () = self.read_reports(&mut socket, patience) => false,
+        };
+        let ended = process.finish().await;
+        Ok(match (has_exited, self.state.lock().killed_for.take()) {
+            (true, _) => Some(ended.cause()),
+            (false, Some(cause)) => Some(ended.last_words.unwrap_or(cause)),
+            (false, None) => None,
+        })
+    }
+
+    /// Returns when the worker is to be killed.
+    async fn read_reports(&self, socket: &mut UnixStream, patience: Duration) {
+        loop {
+            let read = timeout(patience, Report::read(socket)).await;
+            let cause = match read.map(|report| report.and_then(|it| self.accept(it))) {
+                Ok(Ok(())) => continue,
+                Ok(Err(error)) => {
+                    // Usually the process is exiting, and its status will say why.
+                    sleep(REPORT_HEAD_START).await;
+                    Cause::internal(format!("its reports cannot be read: {error}"))
+                }
+                Err(_) => Cause::unresponsive(),
+            };
+            return self.kill(cause);
+        }
+    }
+
+    fn accept(&self, report: Report) -> io::Result<()> {
+        if matches!(*self.phase.borrow(), Phase::Starting) {
+            let credentials = self.credentials().map_err(io::Error::other)?;
+            let channel = loopback::connect(&credentials, &report.address);
+            let channel = channel.map_err(io::Error::other)?;
+            self.phase
+                .send_replace(Phase::Ready(report.address, channel));
+        }
+        let is_short = self.account.as_deref().is_some_and(Account::is_short);
+        self.retire_if_idle(if is_short {
+            Duration::ZERO
+        } else {
+            IDLE_TIMEOUT
+        });
+        let mut state = self.state.lock();
+        state.reported_at = Instant::now();
+        if let Some(metrics) = report.metrics {
+            state.metrics = metrics.into();
+        }
+        if let Some(attempt) = &state.attempt
+            && let Some(status) = attempt.status.lock().as_mut()
+        {
+            let is_current = |it: &v1::RunningAttempt| {
+                it.job_id == status.job_id && it.attempt == status.attempt
+            };
+            if let Some(newer) = report.running.into_iter().find(is_current) {
+                *status = newer;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Not UNAVAILABLE, for which the job manager would give up the whole task manager.
+fn ended_status(message: &str) -> Status {
+    Status::aborted(fit_in_status(message))
+}
+
+async fn report_failure(node: &Node, attempt: &Deployed, message: &str) {
+    match attempt.status.lock().as_mut() {
+        Some(status) => {
+            status.activity.clear();
+            for subtask in &mut status.subtasks {
+                subtask.set_state(SubtaskState::Failed);
+            }
+        }
+        None => return,
+    }
+    let (subtask, vertex) = &attempt.first_subtask;
+    let location = FailureLocation {
+        operator: vertex,
+        subtask: subtask.index,
+        address: &node.address,
+    };
+    let report = v1::SubtaskReport {
+        subtask: Some(*subtask),
+        state: SubtaskState::Failed.into(),
+        error: location.append_to(message),
+        fatal: false,
+    };
+    let reporting = node
+        .leader
+        .call("ReportSubtask", &attempt.gone, |mut client, term| {
+            let request = v1::ReportSubtaskRequest {
+                fence: Some(v1::Fence {
+                    leader_term: term.0,
+                    ..attempt.fence.clone()
+                }),
+                task_manager_id: node.id.clone(),
+                subtasks: vec![report.clone()],
+            };
+            async move { client.report_subtask(request).await }
+        });
+    // Heartbeats also carry the failed state.
+    if let Err(error) = reporting.await {
+        tracing::debug!(%error, "the worker's failure was not reported");
+    }
+}
