@@ -1,7 +1,4 @@
-//! Runs subtasks: slots, the subtask loop, gates with barrier alignment, the exchange between task managers, and the task
-//! manager's part in deployment, checkpoints, restore and the end of a job.
-//!
-//! Owns: everything between a Deploy command and an operator's call. Must never know: the planner, Raft, what an operator computes.
+//! Runs subtasks for the job manager. The README describes the layers.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
@@ -13,15 +10,14 @@ mod user_code;
 
 pub use control::child::{Parent, WorkerError};
 pub use control::fence;
-pub use control::inspection::inference::Inference;
-pub use control::server::{StartError, TaskManager, TaskManagerHandle, TaskManagerOptions};
+pub use control::server::{StartError, TaskManager, TaskManagerHandle};
 pub use memory::governor::{Allocator, limit_resident_memory};
 pub use runtime::deploy::open::Connectors;
 pub use runtime::hosted::{HostedOptions, Stuck};
 pub use runtime::kept_meters::KeptMeters;
+pub use runtime::options::{Hosting, Inference, TaskManagerOptions};
 pub use runtime::worker::{
-    Assignment, Hosting, InspectAssignment, JobAssignment, PlanAssignment, TestAssignment,
-    WorkerSpec,
+    Assignment, InspectAssignment, JobAssignment, PlanAssignment, TestAssignment, WorkerSpec,
 };
 pub use user_code::function::{FunctionHost, FunctionOptions};
 pub use user_code::java;

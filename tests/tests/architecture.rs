@@ -17,8 +17,9 @@ const CORE: [&str; 4] = [
 ];
 
 /// Their READMEs list their top-level modules in order.
-const LAYERED: [&str; 5] = [
+const LAYERED: [&str; 6] = [
     "jobmanager",
+    "taskmanager",
     "engine/job",
     "engine/layout",
     "engine/edits",

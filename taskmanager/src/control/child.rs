@@ -18,14 +18,14 @@ use weir_proto::transport::{self, ClientCertificates, TransportError};
 use weir_proto::v1;
 
 use crate::control::node::Node;
-use crate::control::server::{self, Identity};
+use crate::control::server::{self, StartError};
 use crate::memory;
 use crate::network::leader::{Client, Connection};
-use crate::runtime::alignment;
-use crate::runtime::worker::loopback::{self, Gate};
+use crate::network::loopback::{self, Gate};
+use crate::runtime::options::{Hosting, TaskManagerOptions};
+use crate::runtime::resources::Identity;
 use crate::runtime::worker::protocol::{JobAssignment, Report, WorkerSpec};
-use crate::runtime::worker::{Hosting, flink_metrics, stuck};
-use crate::{StartError, TaskManagerOptions};
+use crate::runtime::worker::{flink_metrics, stuck};
 
 const REPORT_INTERVAL: Duration = Duration::from_millis(200);
 const MIN_ALIGNMENT_INTERVAL: Duration = Duration::from_millis(10);
@@ -91,16 +91,17 @@ impl Parent {
         let (listener, address) = loopback::listen().await?;
         let node = start_node(config, job, connectors, listener)?;
         flink_metrics::start(job_id.clone(), config.worker.max_metric_series)?;
+        let registry = node.jobs.registry();
         let mut metrics_due = Instant::now();
         loop {
             let mut report = Report {
                 address: address.clone(),
-                running: node.running(),
+                running: registry.running(),
                 metrics: None,
             };
             if Instant::now() >= metrics_due {
                 metrics_due = Instant::now() + METRICS_INTERVAL;
-                memory::report::report(&node, &report.running);
+                memory::report::report(&node.resources.pools, registry.operator_bytes());
                 report.metrics = Some(metrics(&job_id)).filter(|it| it.len() <= METRICS_BYTES);
             }
             self.send(&report).await?;
@@ -153,11 +154,11 @@ fn start_node(
         address: job.task_manager_address,
         credentials,
     };
-    let node = server::assemble(options, identity)?;
+    let node = Node::new(options, identity).map_err(StartError::from)?;
     let client = crate::network::leader::client_of(relay);
     tokio::spawn(align_watermarks(Arc::clone(&node), client.clone()));
     // The relay follows the real leader, and fills in its term.
-    node.leader.set(Some(Connection {
+    node.resources.leader.set(Some(Connection {
         address: job.relay,
         term: LeaderTerm(0),
         client,
@@ -174,18 +175,19 @@ fn start_node(
 
 /// Exchanges the watermarks of aligned native sources with the relay.
 async fn align_watermarks(node: Arc<Node>, mut relay: Client) {
+    let registry = node.jobs.registry();
     loop {
-        let wanted = alignment::update_interval(&node.all_regions());
+        let wanted = registry.alignment().interval;
         let pause = wanted.unwrap_or(REPORT_INTERVAL);
         tokio::time::sleep(pause.clamp(MIN_ALIGNMENT_INTERVAL, REPORT_INTERVAL)).await;
         let request = v1::HeartbeatRequest {
-            aligned: alignment::report(&node.all_regions()),
+            aligned: registry.alignment().groups,
             ..Default::default()
         };
         if !request.aligned.is_empty()
             && let Ok(response) = relay.heartbeat(request).await
         {
-            alignment::hear(&node.all_regions(), &response.get_ref().aligned);
+            registry.align(&response.get_ref().aligned);
         }
     }
 }

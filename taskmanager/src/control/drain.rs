@@ -114,7 +114,7 @@ impl Departure {
 pub async fn drain(node: &Arc<Node>, timeout: Duration) -> Leaving {
     node.drain.wanted.send_replace(true);
     // The next heartbeat is due now.
-    node.leader.suspicion.notify_one();
+    node.resources.leader.suspicion.notify_one();
     let mut departure = Departure::new(Instant::now(), timeout);
     let mut tick = tokio::time::interval(TICK);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -122,8 +122,8 @@ pub async fn drain(node: &Arc<Node>, timeout: Duration) -> Leaving {
         tick.tick().await;
         let sight = Sight {
             answer: node.drain.answer.borrow().clone(),
-            idle: node.running_with_workers().is_empty(),
-            led: node.leader.is_known(),
+            idle: node.jobs.registry().running().is_empty(),
+            led: node.resources.leader.is_known(),
         };
         if let Some(leaving) = departure.step(Instant::now(), &sight) {
             return leaving;

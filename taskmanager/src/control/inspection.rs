@@ -1,13 +1,13 @@
 //! `PlanProgram`: calls a program's `main()`, inspects functions and jars, or runs tests, in a short-lived worker.
 
 mod connections;
-pub mod inference;
+mod inference;
 mod sampling;
 
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use prost::Message as _;
@@ -23,18 +23,18 @@ use weir_flink::LogProgress;
 use weir_proto::v1;
 use weir_snapshot::Store;
 
-use crate::control::inspection::sampling::SampleError;
-use crate::control::node::Node;
 use crate::memory::account::Grant;
+use crate::runtime::resources::Resources;
+use crate::runtime::worker::DIRECTORY_PREFIX;
 use crate::runtime::worker::cause::fit_in_status;
 use crate::runtime::worker::process::{Directory, Launch, Process};
 use crate::runtime::worker::protocol::{
     Assignment, InspectAssignment, PlanAssignment, Report, TestAssignment,
 };
 use crate::runtime::worker::sizing::Memory;
-use crate::runtime::worker::{DIRECTORY_PREFIX, Hosting};
-use crate::user_code::java::{Inspection, Request};
+use crate::user_code::java::{IdleInspection, Inspection, Request};
 use crate::user_code::python::PythonOptions;
+use sampling::SampleError;
 
 const MAX_TIMEOUT: Duration = Duration::from_secs(3600);
 const TESTS_TIMEOUT: Duration = Duration::from_secs(60);
@@ -42,18 +42,26 @@ const ERROR_FILE_BYTES: usize = 64 << 10;
 /// In the worker's directory.
 const OUTPUT: &str = "output";
 
+#[derive(Default)]
+pub struct Inspections {
+    /// Limits the processes that run user code for a planner.
+    permits: OnceLock<Semaphore>,
+    idle_jvm: IdleInspection,
+}
+
 /// The worker is killed if this future is dropped.
 pub async fn plan(
-    node: &Arc<Node>,
+    resources: &Arc<Resources>,
+    inspections: &Inspections,
     request: v1::PlanProgramRequest,
 ) -> Result<v1::PlanProgramResponse, Status> {
-    let Hosting::Workers(config) = &node.options.hosting else {
+    let Some(config) = resources.options.hosting.worker_config() else {
         return Err(Status::failed_precondition(
             "an embedded task manager cannot plan applications; use 'weir serve' or a cluster",
         ));
     };
-    if request.cluster_id != node.options.cluster_id {
-        let own = &node.options.cluster_id;
+    if request.cluster_id != resources.options.cluster_id {
+        let own = &resources.options.cluster_id;
         return Err(Status::failed_precondition(format!(
             "this is cluster '{own}'"
         )));
@@ -61,16 +69,13 @@ pub async fn plan(
     // These two run no user code, and a worker has no secrets.
     if !request.tables.is_empty() {
         return Ok(v1::PlanProgramResponse {
-            connections: crate::control::inspection::connections::check(node, request.tables).await,
+            connections: connections::check(resources, request.tables).await,
             ..Default::default()
         });
     }
     if let Some(infer) = request.infer {
         return Ok(v1::PlanProgramResponse {
-            inferred: Some(
-                crate::control::inspection::inference::infer(node, Arc::clone(config), infer)
-                    .await?,
-            ),
+            inferred: Some(inference::infer(resources, Arc::clone(config), infer).await?),
             ..Default::default()
         });
     }
@@ -88,26 +93,27 @@ pub async fn plan(
         "the Python functions were not imported"
     };
     let limit = Duration::from_millis(request.timeout_ms).min(MAX_TIMEOUT);
-    let planners = &node.workers.planners;
+    let planners = &inspections.permits;
     let planners = planners.get_or_init(|| Semaphore::new(config.worker.max_concurrent_plans));
     let planning = async {
         let _permit = planners.acquire().await;
         let mut response = v1::PlanProgramResponse::default();
         match (program, python, tests, java) {
             (Some(program), ..) => {
-                response.graph = Some(run(node, config, &log_id, &program).await?)
+                response.graph = Some(run(resources, config, &log_id, &program).await?)
             }
             (None, Some(sources), ..) => {
-                response.python = Some(inspect(node, config, &log_id, sources).await?)
+                response.python = Some(inspect(resources, config, &log_id, sources).await?)
             }
             (None, None, Some(tests), _) if tests.comparison.is_some() => {
-                response.compared = Some(compare(node, config, &log_id, tests).await?)
+                response.compared = Some(compare(resources, config, &log_id, tests).await?)
             }
             (None, None, Some(tests), _) => {
-                response.tested = Some(run_tests(node, config, &log_id, &tests).await?)
+                response.tested = Some(run_tests(resources, config, &log_id, &tests).await?)
             }
             (None, None, None, Some(question)) => {
-                response.java = Some(ask_java(node, &log_id, &question).await?)
+                response.java =
+                    Some(ask_java(resources, &inspections.idle_jvm, &log_id, &question).await?)
             }
             (None, None, None, None) => {
                 return Err(Status::invalid_argument("the request has no program"));
@@ -115,7 +121,7 @@ pub async fn plan(
         }
         Ok(response)
     };
-    match node
+    match resources
         .shutdown
         .run_until_cancelled(tokio::time::timeout(limit, planning))
         .await
@@ -130,23 +136,23 @@ pub async fn plan(
 }
 
 async fn run(
-    node: &Arc<Node>,
+    resources: &Arc<Resources>,
     config: &Config,
     log_id: &JobId,
     program: &v1::Program,
 ) -> Result<v1::JobGraph, Status> {
-    let directory = Directory::create(node).map_err(cannot_run)?;
+    let directory = Directory::create(resources).map_err(cannot_run)?;
     let output = directory.path().join(OUTPUT);
     let assignment = PlanAssignment {
         program: directory.path().join("program.pb"),
-        artifacts: fetch(node, program, directory.path()).await?,
+        artifacts: fetch(resources, program, directory.path()).await?,
         output: output.clone(),
     };
     let written = tokio::fs::write(&assignment.program, program.encode_to_vec()).await;
     written.map_err(cannot_run)?;
     let settings = WorkerSettings::of(&program.settings).for_planning();
     run_worker(
-        node,
+        resources,
         config,
         log_id,
         &directory,
@@ -157,24 +163,25 @@ async fn run(
     let bytes = read(&output.join("graph.pb"), CONTROL_MESSAGE_BYTES).await;
     let graph = v1::JobGraph::decode(&bytes.map_err(cannot_run)?[..]);
     let graph = graph.map_err(|error| refusal(log_id, &format!("invalid job graph: {error}")))?;
-    upload(node, &graph, &output, &program.location).await?;
+    upload(resources, &graph, &output, &program.location).await?;
     Ok(graph)
 }
 
 async fn inspect(
-    node: &Arc<Node>,
+    resources: &Arc<Resources>,
     config: &Config,
     log_id: &JobId,
     mut sources: v1::PythonSources,
 ) -> Result<v1::PythonBundle, Status> {
-    let directory = Directory::create(node).map_err(cannot_run)?;
+    let directory = Directory::create(resources).map_err(cannot_run)?;
     let (cache, output) = (
         directory.path().join("artifacts"),
         directory.path().join(OUTPUT),
     );
     let mut downloads = BTreeMap::new();
     for (url, object) in std::mem::take(&mut sources.objects) {
-        let path = crate::user_code::artifacts::fetch(&object, "", &cache, &node.options.s3).await;
+        let path =
+            crate::user_code::artifacts::fetch(&object, "", &cache, &resources.options.s3).await;
         downloads.insert(
             url,
             path.map_err(|error| Status::internal(error.to_string()))?,
@@ -192,7 +199,7 @@ async fn inspect(
     written.map_err(cannot_run)?;
     let settings = WorkerSettings::default();
     run_worker(
-        node,
+        resources,
         config,
         log_id,
         &directory,
@@ -207,11 +214,11 @@ async fn inspect(
 
 /// The JVM gets no secrets other than those of the question's table.
 async fn ask_java(
-    node: &Node,
+    resources: &Resources,
+    idle: &IdleInspection,
     log_id: &JobId,
     question: &v1::JavaQuestion,
 ) -> Result<v1::JavaAnswer, Status> {
-    let idle = &node.workers.inspection;
     let mut inspection = match idle.take(question) {
         Some(inspection) => inspection,
         None => {
@@ -220,17 +227,17 @@ async fn ask_java(
             let directory = tempfile::Builder::new()
                 .prefix(&name)
                 .rand_bytes(0)
-                .tempdir_in(&node.folder);
+                .tempdir_in(&resources.folder);
             let directory = directory.map_err(cannot_run)?;
-            Inspection::new(directory, grant(node, log_id).await)
+            Inspection::new(directory, grant(resources, log_id).await)
         }
     };
-    let jars = inspection.fetch(question, &node.options.s3).await;
+    let jars = inspection.fetch(question, &resources.options.s3).await;
     let request = Request {
         question,
         jars: jars.map_err(|error| Status::internal(error.to_string()))?,
-        options: &node.options.functions.java,
-        access: &node.options.job_access,
+        options: &resources.options.functions.java,
+        access: &resources.options.job_access,
         progress: &LogProgress,
     };
     let answer = inspection.ask(request).await;
@@ -239,24 +246,26 @@ async fn ask_java(
     Ok(answer)
 }
 
-async fn grant(node: &Node, log_id: &JobId) -> Option<Grant> {
-    Some(node.account.as_ref()?.grant_planner(log_id.as_str()).await)
+async fn grant(resources: &Resources, log_id: &JobId) -> Option<Grant> {
+    Some(
+        resources
+            .pools
+            .account
+            .as_ref()?
+            .grant_planner(log_id.as_str())
+            .await,
+    )
 }
 
 /// This process reads the tables, because a worker has no secrets.
 async fn compare(
-    node: &Arc<Node>,
+    resources: &Arc<Resources>,
     config: &Config,
     log_id: &JobId,
     mut tests: v1::PlannedTests,
 ) -> Result<v1::ApplicationDiff, Status> {
     let graph = tests.graph.get_or_insert_default();
-    let sampled = crate::control::inspection::sampling::fill(
-        node,
-        graph,
-        tests.comparison.get_or_insert_default(),
-    )
-    .await;
+    let sampled = sampling::fill(resources, graph, tests.comparison.get_or_insert_default()).await;
     let sample = match sampled {
         Ok(sample) => sample,
         Err(error) => {
@@ -267,17 +276,17 @@ async fn compare(
             });
         }
     };
-    let compared: v1::ApplicationDiff = run_tests(node, config, log_id, &tests).await?;
+    let compared: v1::ApplicationDiff = run_tests(resources, config, log_id, &tests).await?;
     Ok(v1::ApplicationDiff { sample, ..compared })
 }
 
 async fn run_tests<Results: prost::Message + Default>(
-    node: &Arc<Node>,
+    resources: &Arc<Resources>,
     config: &Config,
     log_id: &JobId,
     tests: &v1::PlannedTests,
 ) -> Result<Results, Status> {
-    let directory = Directory::create(node).map_err(cannot_run)?;
+    let directory = Directory::create(resources).map_err(cannot_run)?;
     let output = directory.path().join(OUTPUT);
     let assignment = TestAssignment {
         tests: directory.path().join("tests.pb"),
@@ -286,7 +295,7 @@ async fn run_tests<Results: prost::Message + Default>(
     let written = tokio::fs::write(&assignment.tests, tests.encode_to_vec()).await;
     written.map_err(cannot_run)?;
     let (settings, assignment) = (WorkerSettings::default(), Assignment::Test(assignment));
-    let running = run_worker(node, config, log_id, &directory, &settings, assignment);
+    let running = run_worker(resources, config, log_id, &directory, &settings, assignment);
     let ended = tokio::time::timeout(TESTS_TIMEOUT, running).await;
     ended.map_err(|_| {
         Status::failed_precondition(format!(
@@ -301,7 +310,7 @@ async fn run_tests<Results: prost::Message + Default>(
 
 /// Succeeds if the worker has written its result to [`OUTPUT`].
 async fn run_worker(
-    node: &Node,
+    resources: &Resources,
     config: &Config,
     log_id: &JobId,
     directory: &Directory,
@@ -322,7 +331,7 @@ async fn run_worker(
         settings,
         memory: Memory::for_planning(&config.worker),
     };
-    let grant = grant(node, log_id).await;
+    let grant = grant(resources, log_id).await;
     let started = Process::start(&launch, assignment, grant).await;
     let (mut process, mut socket) = started.map_err(cannot_run)?;
     let has_result = tokio::select! {
@@ -343,14 +352,14 @@ async fn run_worker(
 
 /// Downloads the program's files that the request does not contain.
 async fn fetch(
-    node: &Node,
+    resources: &Resources,
     program: &v1::Program,
     directory: &Path,
 ) -> Result<Vec<(String, PathBuf)>, Status> {
     let cache = directory.join("artifacts");
     let mut paths = Vec::new();
     for artifact in program.code.iter().chain(&program.jars) {
-        let s3 = &node.options.s3;
+        let s3 = &resources.options.s3;
         let path =
             crate::user_code::artifacts::fetch(artifact, &program.location, &cache, s3).await;
         let path = path.map_err(|error| Status::internal(error.to_string()))?;
@@ -361,7 +370,7 @@ async fn fetch(
 
 /// Stores the artifacts that `main()` has produced and that are too large for the graph.
 async fn upload(
-    node: &Node,
+    resources: &Resources,
     graph: &v1::JobGraph,
     output: &Path,
     location: &str,
@@ -380,7 +389,7 @@ async fn upload(
             continue;
         }
         let failed = |error: String| Status::internal(format!("cannot store {name}: {error}"));
-        let store = Store::open(location, &node.options.s3);
+        let store = Store::open(location, &resources.options.s3);
         let store = store.map_err(|error| failed(error.to_string()))?;
         let stored = store.put_file(hash, &output.join(hash)).await;
         stored.map_err(|error| failed(error.to_string()))?;

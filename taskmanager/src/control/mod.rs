@@ -1,11 +1,12 @@
 //! The task manager as a member of the cluster: its server, its registration and its shutdown.
 
 pub mod child;
-pub mod drain;
+mod drain;
+mod eviction;
 pub mod fence;
-pub mod inspection;
-pub mod node;
-pub mod presence;
-pub mod register;
+mod inspection;
+mod node;
+mod presence;
+mod register;
 pub mod server;
-pub mod service;
+mod service;

@@ -35,11 +35,11 @@ enum Answer {
 
 /// Announces the task manager whenever the leader's answer is overdue, for as long as it is polled.
 pub async fn run(node: Arc<Node>) {
-    let limit = Duration::from_millis(node.options.config.isolation_timeout_ms);
+    let limit = Duration::from_millis(node.resources.options.config.isolation_timeout_ms);
     let mut job_managers = JobManagers::default();
     let mut isolated = Duration::ZERO;
     loop {
-        if !node.leader.is_overdue() {
+        if !node.resources.leader.is_overdue() {
             (isolated, job_managers) = Default::default();
             sleep(CHECK_EVERY).await;
             continue;
@@ -47,20 +47,21 @@ pub async fn run(node: Arc<Node>) {
         let started = Instant::now();
         let answers = job_managers.announce(&node).await;
         sleep(ROUND_PAUSE).await;
-        if answers.contains(&Answer::Contact) || !node.leader.is_overdue() {
+        if answers.contains(&Answer::Contact) || !node.resources.leader.is_overdue() {
             isolated = Duration::ZERO;
             continue;
         }
         isolated += started.elapsed().min(ROUND_MAX);
-        if !limit.is_zero() && isolated >= limit && !node.running_with_workers().is_empty() {
+        if !limit.is_zero() && isolated >= limit && !node.jobs.registry().running().is_empty() {
             tracing::error!(
                 "cancelling all subtasks: no contact with the leading job manager for {} s \
                  (taskmanager.isolation_timeout_ms)",
                 isolated.as_secs()
             );
-            node.cancel_in_workers(&node.workers.running());
-            let own = Arc::clone(&node);
-            node.tracker.spawn(async move { own.end_all().await });
+            let jobs = Arc::clone(&node.jobs);
+            node.resources
+                .tracker
+                .spawn(async move { jobs.cancel_all().await });
         }
     }
 }
@@ -76,11 +77,17 @@ impl JobManagers {
     /// Calls all job managers at once.
     async fn announce(&mut self, node: &Node) -> Vec<Answer> {
         let mut addresses = std::mem::take(&mut self.named);
-        addresses.extend(node.options.config.jobmanagers.iter().cloned());
-        addresses.extend(node.leader.last_address());
+        addresses.extend(node.resources.options.config.jobmanagers.iter().cloned());
+        addresses.extend(node.resources.leader.last_address());
         let mut known = std::mem::take(&mut self.clients);
         for address in addresses {
-            let connect = || node.leader.channel(&address).ok().map(PresenceClient::new);
+            let connect = || {
+                node.resources
+                    .leader
+                    .channel(&address)
+                    .ok()
+                    .map(PresenceClient::new)
+            };
             if let Some(client) = known.remove(&address).or_else(connect) {
                 self.clients.insert(address, client);
             }
@@ -98,8 +105,8 @@ impl JobManagers {
 
 async fn announce(node: &Node, mut client: PresenceClient<Channel>) -> Answer {
     let request = v1::AnnounceRequest {
-        cluster_id: node.options.cluster_id.clone(),
-        task_manager_id: node.id.clone(),
+        cluster_id: node.resources.options.cluster_id.clone(),
+        task_manager_id: node.resources.id.clone(),
     };
     match timeout(CALL_TIMEOUT, client.announce(request)).await {
         Ok(Ok(answer)) => match answer.into_inner().other_leader {

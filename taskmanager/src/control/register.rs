@@ -21,7 +21,6 @@ use crate::control::node::Node;
 use crate::memory::report::MemoryReporter;
 use crate::network::exchange::send::describe;
 use crate::network::leader::{Connection, PRESENCE_CALL_TIMEOUT, timed_within};
-use crate::runtime::alignment;
 
 /// Bounds of what a leader may ask for.
 const INTERVAL_MS: std::ops::RangeInclusive<u64> = 10..=60_000;
@@ -38,10 +37,10 @@ struct Registered {
 
 /// The loop; ends when the node shuts down.
 pub async fn run(node: Arc<Node>) {
-    let stop = node.shutdown.clone();
+    let stop = node.resources.shutdown.clone();
     let work = async {
         let mut failures = 0;
-        let Some(mut leaders) = Leaders::new(&node.options.config.jobmanagers) else {
+        let Some(mut leaders) = Leaders::new(&node.resources.options.config.jobmanagers) else {
             return tracing::error!("cannot register, because taskmanager.jobmanagers is empty");
         };
         let mut unsent_logs = Vec::new();
@@ -82,7 +81,7 @@ async fn register_somewhere(node: &Arc<Node>, leaders: &mut Leaders) -> Result<R
             Err(status) => status,
         };
         let reason = describe(&status);
-        let answer = match tls_hint(&reason, node.credentials.tls.is_some()) {
+        let answer = match tls_hint(&reason, node.resources.credentials.tls.is_some()) {
             Some(hint) => format!("{address}: {reason} ({hint})"),
             None => format!("{address}: {reason}"),
         };
@@ -95,29 +94,50 @@ async fn register_somewhere(node: &Arc<Node>, leaders: &mut Leaders) -> Result<R
 
 async fn register(node: &Arc<Node>, address: &str) -> Result<Registered, Status> {
     let client = node
+        .resources
         .leader
         .client(address)
         .map_err(|error| Status::invalid_argument(error.to_string()))?;
-    let running = node.running_with_workers();
+    let running = node.jobs.registry().running();
     let cluster_identity = node.fences.lock().bound_to(&running);
     let request = v1::RegisterTaskManagerRequest {
         cluster_identity,
-        cluster_id: node.options.cluster_id.clone(),
-        task_manager_id: node.id.clone(),
-        address: node.address.clone(),
-        slots: node.options.config.slots,
+        cluster_id: node.resources.options.cluster_id.clone(),
+        task_manager_id: node.resources.id.clone(),
+        address: node.resources.address.clone(),
+        slots: node.resources.options.config.slots,
         memory_capacity_bytes: node
+            .resources
+            .pools
             .account
             .as_ref()
             .map_or(0, |account| account.offer.capacity_bytes),
-        memory_budget_bytes: node.options.config.memory_bytes,
+        memory_budget_bytes: node.resources.options.config.memory_bytes,
         running,
         draining: node.drain.is_wanted(),
         version: weir_proto::WEIR_VERSION.to_owned(),
         max_job_graph_version: weir_proto::JOB_GRAPH_VERSION,
-        profile: node.options.config.profile.clone().unwrap_or_default(),
-        pool: node.options.config.pool.clone().unwrap_or_default(),
-        instance: node.options.config.instance.clone().unwrap_or_default(),
+        profile: node
+            .resources
+            .options
+            .config
+            .profile
+            .clone()
+            .unwrap_or_default(),
+        pool: node
+            .resources
+            .options
+            .config
+            .pool
+            .clone()
+            .unwrap_or_default(),
+        instance: node
+            .resources
+            .options
+            .config
+            .instance
+            .clone()
+            .unwrap_or_default(),
     };
     let mut calling = client.clone();
     let response = timed_within(
@@ -128,7 +148,7 @@ async fn register(node: &Arc<Node>, address: &str) -> Result<Registered, Status>
     .await?;
     let term = LeaderTerm(response.leader_term);
     accept_term(node, &response.cluster_identity, term)?;
-    cancel_stale(node, &response.stale);
+    node.jobs.cancel_stale(&response.stale);
     let connection = Connection {
         address: address.to_owned(),
         term,
@@ -137,10 +157,10 @@ async fn register(node: &Arc<Node>, address: &str) -> Result<Registered, Status>
     tracing::info!(
         leader = address,
         term = term.0,
-        task_manager = node.id,
+        task_manager = node.resources.id,
         "registered"
     );
-    node.leader.set(Some(connection.clone()));
+    node.resources.leader.set(Some(connection.clone()));
     let interval = response
         .heartbeat_interval_ms
         .clamp(*INTERVAL_MS.start(), *INTERVAL_MS.end());
@@ -148,17 +168,12 @@ async fn register(node: &Arc<Node>, address: &str) -> Result<Registered, Status>
     // The rest of the heartbeat timeout leaves time for another job manager to take over.
     let third = Duration::from_millis(response.heartbeat_timeout_ms / 3);
     let patience = third.clamp(interval * 3 / 2, interval * 4);
-    node.leader.has_answered(patience);
+    node.resources.leader.has_answered(patience);
     Ok(Registered {
         connection,
         interval,
         patience,
     })
-}
-
-fn cancel_stale(node: &Arc<Node>, stale: &[v1::RunningAttempt]) {
-    node.tear_down_stale(stale);
-    node.cancel_in_workers(stale);
 }
 
 /// A leader of an older term than one that was heard before has been deposed and does not know it yet.
@@ -183,7 +198,7 @@ fn accept_term(node: &Node, identity: &str, term: LeaderTerm) -> Result<(), Stat
 fn logs_to_send(node: &Node, unsent: &mut Vec<v1::LogLine>) -> Vec<v1::LogLine> {
     if unsent.is_empty() {
         let lines = job_logs::drain(LOG_BYTES_PER_HEARTBEAT).into_iter();
-        unsent.extend(lines.map(|line| line.into_proto(&node.address)));
+        unsent.extend(lines.map(|line| line.into_proto(&node.resources.address)));
     }
     unsent.clone()
 }
@@ -201,34 +216,26 @@ async fn heartbeats(
         patience,
     } = registered;
     let mut failures = 0;
+    let registry = node.jobs.registry();
     let mut reporter = MemoryReporter::default();
     loop {
-        let wanted = alignment::update_interval(&node.all_regions());
-        let wanted = wanted
-            .into_iter()
-            .chain(node.workers.alignment_interval())
-            .min();
+        let wanted = registry.alignment().interval;
         let least = Duration::from_millis(*INTERVAL_MS.start());
         let pause = wanted.map_or(interval, |wanted| wanted.clamp(least, interval));
         // A refusal somewhere may mean that an attempt is over: ask at once.
-        let _ = timeout(pause, node.leader.suspicion.notified()).await;
+        let _ = timeout(pause, node.resources.leader.suspicion.notified()).await;
         let draining = node.drain.is_wanted();
-        let mut running = node.running();
-        let memory = Some(reporter.report(node, &running));
-        running.extend(node.workers.running());
+        let running = registry.running();
+        let memory = Some(reporter.report(&node.resources.pools, registry.operator_bytes()));
         let cluster_identity = node.fences.lock().bound_to(&running);
         let request = v1::HeartbeatRequest {
             cluster_identity,
-            cluster_id: node.options.cluster_id.clone(),
-            task_manager_id: node.id.clone(),
+            cluster_id: node.resources.options.cluster_id.clone(),
+            task_manager_id: node.resources.id.clone(),
             leader_term: node.fences.lock().term().0,
             running,
             draining,
-            aligned: [
-                alignment::report(&node.all_regions()),
-                node.workers.aligned(),
-            ]
-            .concat(),
+            aligned: registry.alignment().groups,
             logs: logs_to_send(node, unsent_logs),
             memory,
         };
@@ -250,20 +257,19 @@ async fn heartbeats(
                 )
                 .is_err()
                 {
-                    node.leader.set(None);
+                    node.resources.leader.set(None);
                     leaders.advance(None);
                     return;
                 }
-                node.leader.has_answered(patience);
+                node.resources.leader.has_answered(patience);
                 if response.leader_term != connection.term.0 {
-                    node.leader.set(Some(Connection {
+                    node.resources.leader.set(Some(Connection {
                         term: LeaderTerm(response.leader_term),
                         ..connection.clone()
                     }));
                 }
-                cancel_stale(node, &response.stale);
-                alignment::hear(&node.all_regions(), &response.aligned);
-                node.workers.hear_aligned(&response.aligned);
+                node.jobs.cancel_stale(&response.stale);
+                registry.align(&response.aligned);
                 node.drain.answered(Answer {
                     drained: response.drained,
                     cannot_drain: response.cannot_drain,
@@ -281,7 +287,7 @@ async fn heartbeats(
                 );
                 let named = leader_of(&status);
                 if named.is_some() || failures >= 2 {
-                    node.leader.set(None);
+                    node.resources.leader.set(None);
                     leaders.advance(named);
                     return;
                 }

@@ -10,29 +10,23 @@ use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use tonic::transport::Server;
 use weir_access::{AccessError, ServerAccess};
-use weir_common::clock::Clock;
-use weir_common::config::{AuthConfig, Config, S3Config, TaskManagerConfig, TlsConfig};
+use weir_common::config::Config;
 use weir_common::ids::JobId;
 use weir_common::limits::{CONTROL_MESSAGE_BYTES, EXCHANGE_MESSAGE_BYTES};
-use weir_common::memory::MemoryBudget;
 use weir_connectors_api::ConnectorRegistry;
-use weir_proto::transport::{self, Credentials};
+use weir_proto::transport;
 use weir_proto::v1::exchange_server::ExchangeServer;
 use weir_proto::v1::task_manager_control_server::TaskManagerControlServer;
-use weir_state::StateMemory;
 
-use crate::control::drain::{self, Leaving};
-use crate::control::node::{Node, NodeParts, REMOVED};
-use crate::control::presence;
-use crate::control::register;
-use crate::control::service::Service;
-use crate::memory::budget;
-use crate::memory::governor;
-use crate::memory::guard as memory_guard;
-use crate::runtime::copies;
-use crate::runtime::deploy::open::Connectors;
-use crate::runtime::slot::Slot;
-use crate::runtime::worker::{self, Hosting};
+use super::drain::{self, Leaving};
+use super::node::Node;
+use super::service::Service;
+use super::{eviction, presence, register};
+use crate::memory::{budget, governor, guard};
+use crate::runtime::kept_meters::KeptMeters;
+use crate::runtime::options::{Hosting, Inference, TaskManagerOptions};
+use crate::runtime::resources::{Identity, REMOVED};
+use crate::runtime::worker;
 
 /// Receive windows of streams that carry batches.
 const WINDOW_BYTES: u32 = 8 << 20;
@@ -44,55 +38,6 @@ const LOCK: &str = "lock";
 const LOCK_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long calls under way have to end when the server stops.
 const GRACE: Duration = Duration::from_secs(5);
-
-/// What a task manager is told.
-#[derive(Clone)]
-pub struct TaskManagerOptions {
-    /// Calls for another cluster are refused.
-    pub cluster_id: String,
-    /// Addresses, slots, memory, folders.
-    pub config: TaskManagerConfig,
-    /// Mutual TLS on every link; `None`: plain text.
-    pub tls: Option<TlsConfig>,
-    /// How the members of the cluster authenticate.
-    pub auth: AuthConfig,
-    /// Access to object stores.
-    pub s3: S3Config,
-    /// The secrets and local paths that jobs may use.
-    pub job_access: weir_connectors_api::JobAccess,
-    /// How Python and Java functions are run.
-    pub functions: crate::FunctionOptions,
-    /// How Flink programs are run.
-    pub hosted: crate::HostedOptions,
-    /// Which process runs them.
-    pub hosting: Hosting,
-    /// Wall clock.
-    pub clock: Clock,
-    /// What opens sources and sinks.
-    pub connectors: Arc<dyn Connectors>,
-    /// What infers tables.
-    pub inference: Option<crate::Inference>,
-}
-
-impl TaskManagerOptions {
-    /// With the system's clock and no worker processes.
-    pub fn from_config(config: &Config, connectors: ConnectorRegistry) -> Self {
-        Self {
-            cluster_id: config.cluster_id.clone(),
-            config: config.taskmanager.clone(),
-            tls: config.tls.clone(),
-            auth: config.auth.clone(),
-            s3: config.s3.clone(),
-            job_access: weir_connectors_api::JobAccess::new(config),
-            functions: crate::FunctionOptions::new(config),
-            hosted: crate::HostedOptions::new(config),
-            hosting: Hosting::InProcess,
-            clock: Clock::System,
-            connectors: Arc::new(connectors),
-            inference: None,
-        }
-    }
-}
 
 /// Why a task manager can't start.
 #[derive(Debug, thiserror::Error)]
@@ -118,6 +63,12 @@ pub enum StartError {
     Resources(String),
 }
 
+impl From<weir_dataflow::Error> for StartError {
+    fn from(error: weir_dataflow::Error) -> Self {
+        Self::Resources(error.to_string())
+    }
+}
+
 /// A process that runs subtasks.
 pub struct TaskManager;
 
@@ -138,7 +89,7 @@ impl TaskManager {
     pub async fn start(
         config: Config,
         connectors: ConnectorRegistry,
-        inference: crate::Inference,
+        inference: Inference,
     ) -> Result<TaskManagerHandle, StartError> {
         worker::check(&config.worker).map_err(StartError::Config)?;
         let mut options = TaskManagerOptions::from_config(&config, connectors);
@@ -182,38 +133,40 @@ impl TaskManager {
         };
         let lock = lock(&folder, LOCK_TIMEOUT).await.map_err(unusable)?;
         let left = left_behind(&folder).map_err(unusable)?;
-        options.config.memory_bytes =
-            budget::effective(options.config.memory_bytes, &options.hosting);
+        let workers = options.hosting.worker_config().map(Arc::as_ref);
+        options.config.memory_bytes = budget::effective(options.config.memory_bytes, workers);
         let identity = Identity {
             id: uuid::Uuid::new_v4().simple().to_string(),
             address,
             credentials: access.credentials.clone(),
         };
-        let node = assemble(options, identity)?;
-        if let Some(account) = &node.account {
-            memory_guard::start(account)
-                .map_err(|error| StartError::Resources(error.to_string()))?;
+        let node = Node::new(options, identity)?;
+        if let Some(account) = &node.resources.pools.account {
+            guard::start(account).map_err(|error| StartError::Resources(error.to_string()))?;
         }
         for path in left {
-            node.remove_later(&path);
+            node.resources.remove_later(&path);
         }
         let server = serve(&node, listener, access);
-        let until_shutdown = || node.shutdown.clone();
+        let until_shutdown = || node.resources.shutdown.clone();
         let announcing = presence::run(Arc::clone(&node));
-        node.tracker
+        node.resources
+            .tracker
             .spawn(until_shutdown().run_until_cancelled_owned(announcing));
-        let evicting = copies::evict(Arc::clone(&node));
-        node.tracker
+        let evicting = eviction::evict(Arc::clone(&node));
+        node.resources
+            .tracker
             .spawn(until_shutdown().run_until_cancelled_owned(evicting));
-        let governing = governor::run(Arc::clone(&node));
-        node.tracker
+        let governing = governor::run(Arc::clone(&node.resources.pools));
+        node.resources
+            .tracker
             .spawn(until_shutdown().run_until_cancelled_owned(governing));
         let registration = tokio::spawn(register::run(Arc::clone(&node)));
         tracing::info!(
-            address = node.address,
-            task_manager = node.id,
-            slots = node.slots.len(),
-            memory_bytes = node.options.config.memory_bytes,
+            address = node.resources.address,
+            task_manager = node.resources.id,
+            slots = node.resources.slots.len(),
+            memory_bytes = node.resources.options.config.memory_bytes,
             "task manager started"
         );
         Ok(TaskManagerHandle {
@@ -223,36 +176,6 @@ impl TaskManager {
             _lock: lock,
         })
     }
-}
-
-/// How a task manager appears to others.
-pub(crate) struct Identity {
-    pub id: String,
-    pub address: String,
-    pub credentials: Credentials,
-}
-
-/// Allocates the memory and starts the slots.
-pub(crate) fn assemble(
-    options: TaskManagerOptions,
-    identity: Identity,
-) -> Result<Arc<Node>, StartError> {
-    let budget = MemoryBudget::of(options.config.memory_bytes);
-    let memory = StateMemory::new(budget.rocksdb_bytes, budget.writes_bytes);
-    let mut memory = memory.map_err(|error| StartError::Resources(error.to_string()))?;
-    memory.on_idle = governor::release_thread_memory;
-    let slots = (0..options.config.slots as usize).map(Slot::start);
-    let slots = slots.collect::<std::io::Result<Vec<_>>>();
-    let slots = slots.map_err(|error| StartError::Resources(error.to_string()))?;
-    Ok(Node::new(NodeParts {
-        id: identity.id,
-        address: identity.address,
-        slots,
-        credentials: identity.credentials,
-        memory: Arc::new(memory),
-        folder: options.config.data_dir.clone(),
-        options,
-    }))
 }
 
 pub(crate) fn services(
@@ -281,7 +204,7 @@ fn serve(
         .http2_keepalive_timeout(Some(Duration::from_secs(10)));
     let (control, exchange) = services(node);
     let (reporter, health) = tonic_health::server::health_reporter();
-    let stop = node.shutdown.clone();
+    let stop = node.resources.shutdown.clone();
     let router = builder
         .add_service(health)
         .add_service(control)
@@ -367,23 +290,27 @@ fn is_of_an_attempt(name: &str) -> bool {
 
 impl TaskManagerHandle {
     /// Keeps the meters of the jobs that start from now on. They are never freed, so this is not for a service.
-    pub fn keep_meters(&self) -> crate::KeptMeters {
-        self.node.kept_meters.get_or_init(Default::default).clone()
+    pub fn keep_meters(&self) -> KeptMeters {
+        self.node
+            .resources
+            .kept_meters
+            .get_or_init(Default::default)
+            .clone()
     }
 
     /// HOST:PORT under which others reach it.
     pub fn address(&self) -> &str {
-        &self.node.address
+        &self.node.resources.address
     }
 
     /// The id with which it registers.
     pub fn id(&self) -> &str {
-        &self.node.id
+        &self.node.resources.id
     }
 
     /// A check that succeeds while a leader answers this task manager's heartbeats, and otherwise returns the reason.
     pub fn readiness(&self) -> impl Fn() -> Result<(), &'static str> + Send + Sync + use<> {
-        let leader = Arc::clone(&self.node.leader);
+        let leader = Arc::clone(&self.node.resources.leader);
         move || match leader.is_known() && !leader.is_overdue() {
             true => Ok(()),
             false => Err("not registered with a job manager leader"),
@@ -395,7 +322,7 @@ impl TaskManagerHandle {
         let node = Arc::downgrade(&self.node);
         move || {
             node.upgrade()
-                .map(|it| it.workers.metrics())
+                .map(|node| node.jobs.worker_metrics())
                 .unwrap_or_default()
         }
     }
@@ -404,7 +331,7 @@ impl TaskManagerHandle {
     /// (`taskmanager.drain_timeout_ms`). To be followed by [`shutdown`](Self::shutdown).
     pub async fn drain(&self) {
         tracing::info!("draining: moving jobs to other task managers");
-        let timeout = Duration::from_millis(self.node.options.config.drain_timeout_ms);
+        let timeout = Duration::from_millis(self.node.resources.options.config.drain_timeout_ms);
         let leaves_behind = match drain::drain(&self.node, timeout).await {
             Leaving::Drained => {
                 tracing::info!("drain complete");
@@ -438,7 +365,7 @@ impl TaskManagerHandle {
 
     /// Begins to end.
     pub fn stop(&self) {
-        self.node.shutdown.cancel();
+        self.node.resources.shutdown.cancel();
     }
 
     /// Waits until it has ended by [`stop`](Self::stop) or by an error of its server; all threads are gone then.
@@ -453,27 +380,27 @@ impl TaskManagerHandle {
             _lock,
         } = self;
         let early = tokio::select! {
-            () = node.shutdown.cancelled() => None,
+            () = node.resources.shutdown.cancelled() => None,
             ended = &mut server => Some(ended),
         };
-        node.shutdown.cancel();
-        node.end_all().await;
+        node.resources.shutdown.cancel();
+        node.jobs.cancel_all().await;
         let ended = match early {
             Some(ended) => Some(ended),
             None => tokio::time::timeout(GRACE, &mut server).await.ok(),
         };
         server.abort();
-        node.tracker.close();
+        node.resources.tracker.close();
         let background = tokio::time::timeout(GRACE, async {
-            node.tracker.wait().await;
+            node.resources.tracker.wait().await;
             registration.await
         });
         if background.await.is_err() {
             tracing::warn!("timed out waiting for background work to stop");
         }
-        let slots = Arc::clone(&node);
+        let resources = Arc::clone(&node.resources);
         let stopping = tokio::task::spawn_blocking(move || {
-            for slot in &slots.slots {
+            for slot in &resources.slots {
                 slot.stop();
             }
         });

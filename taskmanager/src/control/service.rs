@@ -5,63 +5,55 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use futures::StreamExt as _;
-use futures::future::join_all;
 use futures::stream::BoxStream;
-use tokio::sync::mpsc;
 use tokio_stream::Stream;
-use tokio_stream::wrappers::ReceiverStream;
-use tonic::{Request, Response, Status, Streaming};
-use weir_common::ids::CheckpointId;
+use tonic::{Code, Request, Response, Status, Streaming};
+use weir_common::ids::{AttemptId, CheckpointId, JobId};
+use weir_common::metric_names::FENCED;
 use weir_dataflow::{Barrier, BarrierRole, Error, SnapshotTarget};
 use weir_proto::v1;
 use weir_proto::v1::exchange_server::Exchange;
 use weir_proto::v1::task_manager_control_server::TaskManagerControl;
 use weir_proto::v1::{HandoverStep, SnapshotKind};
-use weir_state::Transfers;
 
-use crate::control::fence::Refusal;
-use crate::control::node::Node;
+use super::fence::Refusal;
+use super::inspection;
+use super::node::Node;
 use crate::network::exchange::receive::StreamKey;
-use crate::runtime::checkpoint::finish;
 use crate::runtime::ending::Ending;
+use crate::runtime::execution::{CommandError, Credits};
+use crate::runtime::handover::predecessor::LocalPredecessors;
+use crate::runtime::registry::Registry;
 use crate::runtime::subtask::AttemptKey;
-use crate::runtime::worker::{self, Hosting};
-
-/// Credits on their way back to a producer.
-const CREDIT_MESSAGES: usize = 256;
+use crate::runtime::worker::splice::read_header;
 
 type Answer<T> = Result<Response<T>, Status>;
 
-/// Both services.
+/// Checks the fence of a call, passes it to the runtime, and turns the error into a status.
 #[derive(Clone)]
 pub struct Service {
     node: Arc<Node>,
 }
 
-/// Transfers for a call: who hangs up may call again, and the files would come twice.
-struct EndsWithCall(Transfers);
-
-impl Drop for EndsWithCall {
-    fn drop(&mut self) {
-        self.0.give_up();
+impl From<CommandError> for Status {
+    fn from(error: CommandError) -> Self {
+        let code = match error {
+            CommandError::Answered(status) => return status,
+            CommandError::Failed(Error::Config(message)) => return Self::invalid_argument(message),
+            CommandError::NotRunning(_)
+            | CommandError::SubtaskEnded { .. }
+            | CommandError::UnexpectedStream(_) => Code::NotFound,
+            CommandError::Commit { .. } | CommandError::Finish { .. } | CommandError::Failed(_) => {
+                Code::Internal
+            }
+        };
+        Self::new(code, error.to_string())
     }
 }
 
-fn status_of(error: &Error) -> Status {
-    match error {
-        Error::Config(message) => Status::invalid_argument(message),
-        other => Status::internal(other.to_string()),
-    }
-}
-
-fn not_here(key: &AttemptKey) -> Status {
-    Status::not_found(format!(
-        "attempt {} of job {} is not running on this task manager",
-        key.attempt, key.job
-    ))
-}
-
-fn refusal_status(refusal: &Refusal) -> Status {
+fn refuse(refusal: &Refusal, what: &'static str) -> Status {
+    metrics::counter!(FENCED, "what" => what).increment(1);
+    tracing::warn!(what, "{refusal}");
     match refusal {
         Refusal::Malformed(_) => Status::invalid_argument(refusal.to_string()),
         _ => Status::failed_precondition(refusal.to_string()),
@@ -71,7 +63,7 @@ fn refusal_status(refusal: &Refusal) -> Status {
 impl Service {
     /// The permission may have been withdrawn since the job was submitted.
     fn check_user_code(&self, graph: &v1::JobGraph) -> Result<(), Status> {
-        if let Hosting::Workers(config) = &self.node.options.hosting
+        if let Some(config) = self.node.resources.options.hosting.worker_config()
             && let Ok(Some(rules)) = config.profiles.get(&graph.profile)
             && !rules.user_code
             && graph.has_user_code()
@@ -88,6 +80,7 @@ impl Service {
     fn check_profile(&self, profile: &str) -> Result<(), Status> {
         if self
             .node
+            .resources
             .options
             .config
             .profile
@@ -102,107 +95,24 @@ impl Service {
         )))
     }
 
-    /// Of this node.
     pub fn new(node: Arc<Node>) -> Self {
         Self { node }
     }
 
+    fn registry(&self) -> &Registry {
+        self.node.jobs.registry()
+    }
+
     fn command(&self, fence: Option<&v1::Fence>, what: &'static str) -> Result<AttemptKey, Status> {
         let checked = self.node.fences.lock().command(fence);
-        match checked {
-            Ok((job, attempt)) => Ok(AttemptKey { job, attempt }),
-            Err(refusal) => {
-                self.node.refused(&refusal, what);
-                Err(refusal_status(&refusal))
-            }
-        }
+        let (job, attempt) = checked.map_err(|refusal| refuse(&refusal, what))?;
+        Ok(AttemptKey { job, attempt })
     }
 
     fn peer(&self, fence: Option<&v1::Fence>) -> Result<AttemptKey, Status> {
         let checked = self.node.fences.lock().peer(fence);
-        let (job, attempt) = checked.map_err(|refusal| {
-            self.node.refused(&refusal, "exchange");
-            refusal_status(&refusal)
-        })?;
+        let (job, attempt) = checked.map_err(|refusal| refuse(&refusal, "exchange"))?;
         Ok(AttemptKey { job, attempt })
-    }
-
-    /// Passes the local copies of the job that wrote the restored snapshot on to this one.
-    fn inherit_copies(&self, key: &AttemptKey, request: &v1::DeployRequest) {
-        // A worker does not know which other jobs still use theirs.
-        if matches!(self.node.options.hosting, Hosting::Worker { .. }) {
-            return;
-        }
-        let manifest = request.restore.as_ref().and_then(|it| it.manifest.as_ref());
-        if let Some(writer) = manifest.and_then(|it| it.job_id.parse().ok())
-            && !self.node.has_job(&writer)
-        {
-            self.node.all_copies.inherit(&writer, &key.job);
-        }
-    }
-
-    async fn trigger(&self, key: &AttemptKey, barrier: Barrier) -> Result<(), Status> {
-        let triggered = self.node.trigger(key, barrier).await;
-        triggered.map_err(|error| match error {
-            Error::Config(why) => {
-                Status::not_found(format!("attempt {} of job {}: {why}", key.attempt, key.job))
-            }
-            error => status_of(&error),
-        })
-    }
-
-    /// Runs the commits of a complete checkpoint side by side; one that fails, fails its subtask.
-    /// Returns the number of subtasks that are known to have committed.
-    async fn commit(&self, key: &AttemptKey, checkpoint: CheckpointId) -> Result<u32, Status> {
-        let regions = self.node.regions(key);
-        if regions.is_empty() {
-            return Err(not_here(key));
-        }
-        let mut running = Vec::new();
-        let mut committed = 0;
-        for region in &regions {
-            let was_started = region.is_started();
-            let commits = self.node.completed(region, checkpoint).await;
-            // Slots skip subtasks that have failed or have not started.
-            if was_started && region.is_sound() {
-                committed += region.members.len() as u32;
-            }
-            for (subtask, commit) in commits.map_err(|error| status_of(&error))? {
-                running.push(async move { (region, subtask, region.beside(commit).await) });
-            }
-        }
-        let mut failure = None;
-        for (region, subtask, result) in join_all(running).await {
-            if let Err(error) = result {
-                failure = Some(Status::internal(format!(
-                    "subtask {subtask} cannot commit checkpoint {checkpoint}: {error}"
-                )));
-                region.report_failed(subtask, error);
-            }
-        }
-        failure.map_or(Ok(committed), Err)
-    }
-
-    /// A job without checkpoints makes its results visible when it ends.
-    async fn commit_without_checkpoint(&self, key: &AttemptKey) -> Result<(), Status> {
-        let mut regions = self.node.regions(key);
-        regions.retain(|region| !region.takes_checkpoints());
-        if regions.is_empty() {
-            return Ok(());
-        }
-        let last = CheckpointId(u64::MAX);
-        for region in regions {
-            let cuts = self.node.last_cuts(&region, last).await;
-            for (subtask, cut) in cuts.map_err(|error| status_of(&error))? {
-                if let Err(error) = region.beside(move || finish(cut)).await {
-                    let status =
-                        Status::internal(format!("subtask {subtask} failed to finish: {error}"));
-                    region.report_failed(subtask, error);
-                    return Err(status);
-                }
-            }
-        }
-        self.commit(key, last).await.map(drop)
     }
 }
 
@@ -212,10 +122,10 @@ impl TaskManagerControl for Service {
         let request = request.into_inner();
         let key = self.command(request.fence.as_ref(), "deploy")?;
         // This process has replaced another at its address. INVALID_ARGUMENT would fail the job for good.
-        if request.task_manager_id != self.node.id {
+        if request.task_manager_id != self.node.resources.id {
             return Err(Status::failed_precondition(format!(
                 "refused: the deployment is for task manager {}, but this is {}",
-                request.task_manager_id, self.node.id
+                request.task_manager_id, self.node.resources.id
             )));
         }
         self.check_profile(request.graph.as_ref().map_or("", |graph| &graph.profile))?;
@@ -223,20 +133,7 @@ impl TaskManagerControl for Service {
             .graph
             .iter()
             .try_for_each(|graph| self.check_user_code(graph))?;
-        self.inherit_copies(&key, &request);
-        let is_hosted = request
-            .graph
-            .as_ref()
-            .is_some_and(v1::JobGraph::has_hosted_vertices);
-        match &self.node.options.hosting {
-            Hosting::Workers(config) if is_hosted => {
-                self.node.deploy_to_worker(config, key, request).await?;
-            }
-            _ => {
-                let deployed = self.node.deploy(key, request).await;
-                deployed.map_err(|error| status_of(&error))?;
-            }
-        }
+        self.node.jobs.deploy(key, request).await?;
         Ok(Response::new(v1::DeployResponse {}))
     }
 
@@ -246,20 +143,8 @@ impl TaskManagerControl for Service {
     ) -> Answer<v1::FetchStateResponse> {
         let request = request.into_inner();
         let key = self.command(request.fence.as_ref(), "fetch")?;
-        if let Some(worker) = self.node.workers.of(&key.job) {
-            return worker
-                .forward(|mut it| async move { it.fetch_state(request).await })
-                .await;
-        }
-        let (node, from) = (Arc::clone(&self.node), request.restore.unwrap_or_default());
-        let call = EndsWithCall(self.node.transfers.of_one());
-        let transfers = call.0.clone();
-        let fetch = move || node.fetch_state(&key, &from, &transfers);
-        let fetching = tokio::task::spawn_blocking(fetch);
-        let fetched = fetching
-            .await
-            .unwrap_or_else(|error| Err(Error::Internal(error.to_string())));
-        fetched.map_err(|error| status_of(&error))?;
+        let from = request.restore.unwrap_or_default();
+        self.node.jobs.fetch_state(&key.job, from).await?;
         Ok(Response::new(v1::FetchStateResponse {}))
     }
 
@@ -270,17 +155,15 @@ impl TaskManagerControl for Service {
         let request = request.into_inner();
         let key = self.command(request.fence.as_ref(), "handover")?;
         match request.step() {
-            HandoverStep::CatchUp => {
-                let regions = self.node.regions(&key);
-                let caught_up = join_all(regions.iter().map(|it| it.has_caught_up())).await;
-                if regions.is_empty() || caught_up.contains(&false) {
-                    return Err(not_here(&key));
-                }
+            HandoverStep::CatchUp => self.registry().await_caught_up(&key).await?,
+            HandoverStep::Switch => {
+                self.registry()
+                    .trigger(&key.before(), Barrier::HANDOVER)
+                    .await?
             }
-            HandoverStep::Switch => self.trigger(&key.before(), Barrier::HANDOVER).await?,
             HandoverStep::Release => {
-                let kept = BTreeSet::new();
-                self.node.end(&key.before(), &kept, Ending::Attempt).await;
+                let (jobs, kept) = (&self.node.jobs, BTreeSet::new());
+                jobs.end(key.before(), kept, Ending::Attempt).await?;
             }
             HandoverStep::Unspecified => return Err(Status::invalid_argument("an unknown step")),
         }
@@ -293,11 +176,6 @@ impl TaskManagerControl for Service {
     ) -> Answer<v1::TriggerCheckpointResponse> {
         let request = request.into_inner();
         let key = self.command(request.fence.as_ref(), "trigger")?;
-        if let Some(worker) = self.node.workers.of(&key.job) {
-            return worker
-                .forward(|mut it| async move { it.trigger_checkpoint(request).await })
-                .await;
-        }
         let target = match request.kind() {
             SnapshotKind::Savepoint => SnapshotTarget::Savepoint(request.savepoint_base.into()),
             _ => SnapshotTarget::Checkpoint,
@@ -308,19 +186,20 @@ impl TaskManagerControl for Service {
             target,
             stop_sources: request.stop_sources,
             drain: request.drain,
-            role: match request.begins_journals {
-                true => BarrierRole::Journal,
-                false => BarrierRole::Snapshot,
+            role: if request.begins_journals {
+                BarrierRole::Journal
+            } else {
+                BarrierRole::Snapshot
             },
             overtakes_from_ms: request.unaligned_after_ms.map(|after| match after {
                 0 => i64::MIN,
                 after => {
-                    let now_ms = self.node.options.clock.steady_ms();
+                    let now_ms = self.node.resources.options.clock.steady_ms();
                     now_ms.saturating_add_unsigned(after)
                 }
             }),
         };
-        self.trigger(&key, barrier).await?;
+        self.registry().trigger(&key, barrier).await?;
         Ok(Response::new(v1::TriggerCheckpointResponse {
             drain: request.drain,
         }))
@@ -332,24 +211,12 @@ impl TaskManagerControl for Service {
     ) -> Answer<v1::NotifyCheckpointResponse> {
         let request = request.into_inner();
         let key = self.command(request.fence.as_ref(), "notify")?;
-        if let Some(worker) = self.node.workers.of(&key.job) {
-            return worker
-                .forward(|mut it| async move { it.notify_checkpoint(request).await })
-                .await;
-        }
         let checkpoint = CheckpointId(request.checkpoint_id);
         let mut response = v1::NotifyCheckpointResponse::default();
         if request.completed {
-            response.committed_subtasks = Some(self.commit(&key, checkpoint).await?);
+            response.committed_subtasks = Some(self.registry().complete(&key, checkpoint).await?);
         } else {
-            let regions = self.node.regions(&key);
-            if regions.is_empty() {
-                return Err(not_here(&key));
-            }
-            for region in regions {
-                let aborted = self.node.aborted(&region, checkpoint).await;
-                aborted.map_err(|error| status_of(&error))?;
-            }
+            self.registry().abort(&key, checkpoint).await?;
         }
         Ok(Response::new(response))
     }
@@ -357,38 +224,22 @@ impl TaskManagerControl for Service {
     async fn cancel(&self, request: Request<v1::CancelRequest>) -> Answer<v1::CancelResponse> {
         let request = request.into_inner();
         let key = self.command(request.fence.as_ref(), "cancel")?;
-        self.node
-            .cancel_in_worker(&key, request.last_snapshot)
-            .await?;
         let kept = request.kept_vertices.into_iter().collect();
         let last = request.last_snapshot.map(CheckpointId);
         let ending = last.map_or(Ending::Attempt, Ending::Job);
-        self.node.end(&key, &kept, ending).await;
+        self.node.jobs.end(key, kept, ending).await?;
         Ok(Response::new(v1::CancelResponse {}))
     }
 
     async fn finish(&self, request: Request<v1::FinishRequest>) -> Answer<v1::FinishResponse> {
         let request = request.into_inner();
         let key = self.command(request.fence.as_ref(), "finish")?;
-        if let Some(worker) = self.node.workers.of(&key.job) {
-            return self.node.finish_in_worker(worker, request).await;
-        }
-        let accumulators = crate::runtime::hosted::finish(&self.node, &key).await;
-        let accumulators = accumulators.map_err(|error| status_of(&error))?;
-        self.commit_without_checkpoint(&key).await?;
-        let regions = self.node.regions(&key);
-        let kept = BTreeSet::new();
-        let ending = match request.keep_local_copies {
-            true => Ending::Suspended,
-            false => Ending::Finished,
+        let ending = if request.keep_local_copies {
+            Ending::Suspended
+        } else {
+            Ending::Finished
         };
-        self.node.end(&key, &kept, ending).await;
-        let statuses = regions.iter().flat_map(|region| region.status().subtasks);
-        let subtasks = statuses.collect();
-        Ok(Response::new(v1::FinishResponse {
-            subtasks,
-            accumulators,
-        }))
+        Ok(Response::new(self.node.jobs.finish(key, ending).await?))
     }
 
     async fn plan_program(
@@ -396,12 +247,30 @@ impl TaskManagerControl for Service {
         request: Request<v1::PlanProgramRequest>,
     ) -> Answer<v1::PlanProgramResponse> {
         self.check_profile(&request.get_ref().profile)?;
-        let planned = super::inspection::plan(&self.node, request.into_inner()).await?;
+        let planned = inspection::plan(
+            &self.node.resources,
+            &self.node.inspections,
+            request.into_inner(),
+        )
+        .await?;
         Ok(Response::new(planned))
     }
 
     async fn probe(&self, request: Request<v1::ProbeRequest>) -> Answer<v1::ProbeResponse> {
-        crate::runtime::probe::serve(&self.node, request.into_inner()).await
+        let request = request.into_inner();
+        let job = request.job_id.parse::<JobId>();
+        let job = job.map_err(|error| Status::invalid_argument(error.to_string()))?;
+        let mut response = v1::ProbeResponse::default();
+        if let Some(tap) = request.tap {
+            let attempt = AttemptId(tap.attempt);
+            response = self
+                .registry()
+                .sample(&AttemptKey { job, attempt }, tap)
+                .await?;
+        } else if let Some(execution) = self.registry().of_job(&job).first() {
+            response.workers = execution.stacks().await?;
+        }
+        Ok(Response::new(response))
     }
 
     async fn call_hosted_job(
@@ -410,12 +279,12 @@ impl TaskManagerControl for Service {
     ) -> Answer<v1::CallProgramResponse> {
         let request = request.into_inner();
         let key = self.command(request.fence.as_ref(), "call")?;
-        if let Some(worker) = self.node.workers.of(&key.job) {
-            return worker
-                .forward(|mut it| async move { it.call_hosted_job(request).await })
-                .await;
-        }
-        let response = crate::runtime::hosted::call(&self.node, &key, request.request).await?;
+        let calling = async { self.registry().first(&key)?.call(request.request).await };
+        let response = calling.await.map_err(|error| match error {
+            // The client repeats its request when the job runs again.
+            CommandError::NotRunning(_) => Status::unavailable(error.to_string()),
+            other => other.into(),
+        })?;
         Ok(Response::new(v1::CallProgramResponse { response }))
     }
 
@@ -425,12 +294,7 @@ impl TaskManagerControl for Service {
     ) -> Answer<v1::SendHostedMessagesResponse> {
         let request = request.into_inner();
         let key = self.peer(request.fence.as_ref())?;
-        if let Some(worker) = self.node.workers.of(&key.job) {
-            return worker
-                .forward(|mut it| async move { it.send_hosted_messages(request).await })
-                .await;
-        }
-        crate::runtime::hosted::deliver(&self.node, &key, request).await?;
+        self.registry().first(&key)?.deliver(request).await?;
         Ok(Response::new(v1::SendHostedMessagesResponse {}))
     }
 
@@ -438,16 +302,16 @@ impl TaskManagerControl for Service {
 
     async fn watch(&self, request: Request<v1::WatchRequest>) -> Answer<Self::WatchStream> {
         let request = request.into_inner();
-        if request.cluster_id != self.node.options.cluster_id
-            || request.task_manager_id != self.node.id
+        if request.cluster_id != self.node.resources.options.cluster_id
+            || request.task_manager_id != self.node.resources.id
         {
             return Err(Status::failed_precondition(format!(
                 "this is task manager {} of cluster '{}'",
-                self.node.id, self.node.options.cluster_id
+                self.node.resources.id, self.node.resources.options.cluster_id
             )));
         }
         // Ends with the process, or a moment before it.
-        let until_shutdown = self.node.shutdown.clone().cancelled_owned();
+        let until_shutdown = self.node.resources.shutdown.clone().cancelled_owned();
         let silence = futures::stream::pending().take_until(until_shutdown);
         Ok(Response::new(Box::pin(silence)))
     }
@@ -455,44 +319,28 @@ impl TaskManagerControl for Service {
 
 #[tonic::async_trait]
 impl Exchange for Service {
-    type OpenStream = ReceiverStream<Result<v1::ExchangeCredit, Status>>;
+    type OpenStream = Credits;
 
     async fn open(
         &self,
         request: Request<Streaming<v1::ExchangeFrame>>,
     ) -> Answer<Self::OpenStream> {
         let mut inbound = request.into_inner();
-        let header = worker::splice::read_header(&mut inbound).await?;
-        let AttemptKey { job, attempt } = self.peer(header.fence.as_ref())?;
-        if let Some(worker) = self.node.workers.of(&job) {
-            return worker
-                .accept_stream(header, inbound)
-                .await
-                .map(Response::new);
-        }
-        let key = StreamKey {
-            job,
-            attempt,
+        let header = read_header(&mut inbound).await?;
+        let key = self.peer(header.fence.as_ref())?;
+        let mut executions = self.registry().of(&key).into_iter();
+        let stream = StreamKey {
+            job: key.job,
+            attempt: key.attempt,
             edge: header.edge,
-            producer: header.producer_task_manager_id,
+            producer: header.producer_task_manager_id.clone(),
         };
-        let Some((attempt, stream)) = self.node.take_stream(&key) else {
-            return Err(Status::not_found(format!(
-                "no stream of edge {} of attempt {} is expected from {} (yet)",
-                key.edge, key.attempt, key.producer
-            )));
+        let Some(execution) = executions.find(|execution| execution.expects(&stream)) else {
+            return Err(CommandError::UnexpectedStream(stream).into());
         };
-        let (credits, outbound) = mpsc::channel(CREDIT_MESSAGES);
-        let (node, own) = (Arc::clone(&self.node), Arc::clone(&attempt));
-        attempt.spawn(async move {
-            let consumers = stream.consumers().to_vec();
-            if let Err(error) = stream.run(inbound, credits).await
-                && !own.have_ended(&consumers)
-            {
-                node.fail_subtasks(&own, consumers, &error).await;
-            }
-        });
-        Ok(Response::new(ReceiverStream::new(outbound)))
+        Ok(Response::new(
+            execution.receive(stream, header, inbound).await?,
+        ))
     }
 
     type FollowStream = BoxStream<'static, Result<v1::JournalPart, Status>>;
@@ -500,11 +348,17 @@ impl Exchange for Service {
     async fn follow(&self, request: Request<v1::FollowRequest>) -> Answer<Self::FollowStream> {
         let request = request.into_inner();
         let next = self.peer(request.fence.as_ref())?;
-        let parts = self.node.journal(&next, &request).await;
-        let parts = parts.map_err(|error| status_of(&error))?;
+        let local = LocalPredecessors {
+            resources: &self.node.resources,
+            registry: self.registry(),
+        };
+        let parts = local
+            .journal(&next, &request)
+            .await
+            .map_err(CommandError::from)?;
         let messages = parts.map(|part| match part {
             Ok(part) => Ok(v1::JournalPart { part: Some(part) }),
-            Err(error) => Err(status_of(&error)),
+            Err(error) => Err(CommandError::from(error).into()),
         });
         Ok(Response::new(messages.boxed()))
     }

@@ -1,18 +1,13 @@
 //! Checks `taskmanager.memory_bytes` against the memory that the process can have.
 
-use weir_common::config::ProvisionerBackend;
+use weir_common::config::{Config, ProvisionerBackend};
 use weir_common::platform::{container, process_memory};
-
-use crate::Hosting;
 
 /// A smaller budget works, but is probably a size without its unit.
 const SMALL_BYTES: u64 = 1 << 20;
 
 /// The memory that the task manager and its workers have to themselves.
-pub(crate) fn own_limit(hosting: &Hosting) -> Option<u64> {
-    let Hosting::Workers(config) = hosting else {
-        return None;
-    };
+pub(crate) fn own_limit(config: &Config) -> Option<u64> {
     let own = &config.taskmanager;
     let is_child =
         own.instance.is_some() && config.provisioner.backend == ProvisionerBackend::Process;
@@ -25,8 +20,10 @@ pub(crate) fn own_limit(hosting: &Hosting) -> Option<u64> {
 }
 
 /// The budget to use. Logs a warning if the configured one is implausible.
-pub(crate) fn effective(configured: u64, hosting: &Hosting) -> u64 {
-    let limit = own_limit(hosting).or_else(container::memory_limit_bytes);
+pub(crate) fn effective(configured: u64, workers: Option<&Config>) -> u64 {
+    let limit = workers
+        .and_then(own_limit)
+        .or_else(container::memory_limit_bytes);
     let (budget, problem) = check(configured, limit, process_memory::physical_bytes());
     if let Some(problem) = problem {
         tracing::warn!("taskmanager.memory_bytes ({configured}) {problem}");

@@ -12,7 +12,7 @@ use weir_common::memory::MemoryBudget;
 use weir_common::platform::process_memory::status_bytes;
 use weir_jvm::Jvm;
 
-use crate::control::node::Node;
+use super::Pools;
 
 const MIB: u64 = 1 << 20;
 /// What the process may use beyond its budget.
@@ -53,30 +53,30 @@ pub fn release_thread_memory() {
 }
 
 /// Runs until it is cancelled.
-pub async fn run(node: Arc<Node>) {
+pub async fn run(pools: Arc<Pools>) {
     let Some(allocator) = ALLOCATOR.get() else {
         return;
     };
-    let mut governor = Governor::new(node.options.config.memory_bytes);
+    let mut governor = Governor::new(pools.budget_bytes);
     let (started, mut applied) = (Instant::now(), None);
     loop {
         // The heap of a JVM in this process is not part of the budget.
         let resident = status_bytes("self", "VmRSS:").filter(|_| Jvm::current().is_none());
         let usage = Usage {
             resident: resident.unwrap_or(0),
-            working_sets: node.working_sets.used_bytes() as u64,
-            rocksdb: node.memory.used_bytes(),
-            operators: node.working_sets.member_count() as u64,
+            working_sets: pools.working_sets.used_bytes() as u64,
+            rocksdb: pools.state.used_bytes(),
+            operators: pools.working_sets.member_count() as u64,
         };
-        governor.ceiling = node
+        governor.ceiling = pools
             .account
             .as_ref()
             .and_then(|account| account.own_ceiling());
         let limits = governor.observe(started.elapsed(), usage);
         if applied.replace(limits) != Some(limits) {
             let working_sets = usize::try_from(limits.working_sets).unwrap_or(usize::MAX);
-            node.working_sets.set_limit(working_sets);
-            node.memory.set_limit(limits.rocksdb);
+            pools.working_sets.set_limit(working_sets);
+            pools.state.set_limit(limits.rocksdb);
             (allocator.set_purge_delay)(limits.purge_delay);
         }
         tokio::time::sleep(limits.interval).await;

@@ -8,7 +8,7 @@ use weir_common::metric_names::{MEMORY_BYTES, MEMORY_LIMIT_BYTES};
 use weir_common::platform::process_memory;
 use weir_proto::v1;
 
-use crate::control::node::Node;
+use super::Pools;
 
 /// Finding the child processes reads a file per thread, which is too much for every heartbeat.
 const PROCESS_INTERVAL: Duration = Duration::from_secs(5);
@@ -20,8 +20,8 @@ pub struct MemoryReporter {
 }
 
 impl MemoryReporter {
-    /// Updates the metrics, and returns the usage for the heartbeat that lists `running`.
-    pub fn report(&mut self, node: &Node, running: &[v1::RunningAttempt]) -> v1::ProcessMemory {
+    /// Updates the metrics, and returns the usage for a heartbeat.
+    pub fn report(&mut self, pools: &Pools, operator_bytes: u64) -> v1::ProcessMemory {
         if self
             .measured
             .is_none_or(|at| at.elapsed() >= PROCESS_INTERVAL)
@@ -33,23 +33,20 @@ impl MemoryReporter {
             };
         }
         v1::ProcessMemory {
-            pools: report(node, running),
+            pools: report(pools, operator_bytes),
             ..self.process
         }
     }
 }
 
 /// Updates the metrics of the memory pools, and returns their usage.
-pub fn report(node: &Node, running: &[v1::RunningAttempt]) -> Vec<v1::MemoryPool> {
-    let subtasks = running.iter().flat_map(|attempt| &attempt.subtasks);
-    let metrics = subtasks.filter_map(|status| status.metrics);
-    let working_sets = metrics.map(|metrics| metrics.memory_bytes).sum();
+pub fn report(pools: &Pools, operator_bytes: u64) -> Vec<v1::MemoryPool> {
     let pool = |(holder, limit_bytes): (&'static str, u64)| {
         let used_bytes = match holder {
-            "rocksdb" => node.memory.used_bytes(),
-            "working_sets" => working_sets,
-            "writes" => node.memory.queued_bytes(),
-            "exchange" => node.exchange_memory.used_bytes(),
+            "rocksdb" => pools.state.used_bytes(),
+            "working_sets" => operator_bytes,
+            "writes" => pools.state.queued_bytes(),
+            "exchange" => pools.exchange.used_bytes(),
             _ => return None,
         };
         gauge!(MEMORY_LIMIT_BYTES, "holder" => holder).set(limit_bytes as f64);
@@ -60,6 +57,6 @@ pub fn report(node: &Node, running: &[v1::RunningAttempt]) -> Vec<v1::MemoryPool
             limit_bytes,
         })
     };
-    let budget = MemoryBudget::of(node.options.config.memory_bytes);
+    let budget = MemoryBudget::of(pools.budget_bytes);
     budget.holders().into_iter().filter_map(pool).collect()
 }

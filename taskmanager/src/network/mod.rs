@@ -7,6 +7,7 @@ mod gather;
 pub mod input;
 pub mod job_lookup;
 pub mod leader;
+pub mod loopback;
 pub mod output;
 pub mod partition;
 pub mod tap;

@@ -3,15 +3,12 @@
 //!
 //! The last news holds until there is other: without a job manager nobody runs away, and with the next one all go on.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
-use weir_common::alignment::merged;
+use weir_common::ids::{AttemptId, JobId};
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
-
-use crate::runtime::region::Attempt;
 
 /// One source subtask of a group. Times are as those of [`v1::AlignedGroup`].
 pub struct AlignedSource {
@@ -47,6 +44,34 @@ impl AlignedSource {
         own_ms.is_some_and(|own_ms| is_ahead(own_ms, lowest_ms, self.spec.max_drift_ms))
     }
 
+    /// How often it needs the watermark of its group.
+    pub fn interval(&self) -> Duration {
+        Duration::from_millis(self.spec.update_interval_ms)
+    }
+
+    /// Its own watermark, for a heartbeat.
+    pub fn report(&self, job: &JobId, attempt: AttemptId) -> v1::AlignedGroup {
+        v1::AlignedGroup {
+            job_id: job.to_string(),
+            attempt: attempt.0,
+            group: self.spec.group.clone(),
+            watermark_ms: self.own_ms.load(Ordering::Relaxed),
+            subtasks: 1,
+        }
+    }
+
+    /// Takes its group from the job manager's response.
+    pub fn align(&self, job: &JobId, attempt: AttemptId, groups: &[v1::AlignedGroup]) {
+        let own = groups.iter().find(|group| {
+            group.group == self.spec.group
+                && group.attempt == attempt.0
+                && group.job_id == job.as_str()
+        });
+        if let Some(group) = own {
+            self.hear(group);
+        }
+    }
+
     /// A job manager that has not heard of all subtasks does not know the lowest watermark.
     fn hear(&self, group: &v1::AlignedGroup) {
         if group.subtasks == self.subtasks {
@@ -68,41 +93,6 @@ fn spec_of(vertex: &v1::Vertex) -> Option<&v1::WatermarkAlignment> {
     }
 }
 
-fn sources(regions: &[Arc<Attempt>]) -> impl Iterator<Item = (&Attempt, &AlignedSource)> {
-    regions.iter().flat_map(|region| {
-        let region: &Attempt = region;
-        let members = region.members.values();
-        members.filter_map(move |member| Some((region, member.alignment.as_deref()?)))
-    })
-}
-
-/// For a heartbeat: how far the sources of these regions are, one entry a group.
-pub fn report(regions: &[Arc<Attempt>]) -> Vec<v1::AlignedGroup> {
-    let part = |(region, source): (&Attempt, &AlignedSource)| v1::AlignedGroup {
-        job_id: region.key.job.to_string(),
-        attempt: region.belongs_to().0,
-        group: source.spec.group.clone(),
-        watermark_ms: source.own_ms.load(Ordering::Relaxed),
-        subtasks: 1,
-    };
-    let parts: Vec<_> = sources(regions).map(part).collect();
-    merged(&parts)
-}
-
-/// Takes what the job manager answers.
-pub fn hear(regions: &[Arc<Attempt>], groups: &[v1::AlignedGroup]) {
-    for (region, source) in sources(regions) {
-        let own = groups.iter().find(|group| {
-            group.group == source.spec.group
-                && group.attempt == region.belongs_to().0
-                && group.job_id == region.key.job.as_str()
-        });
-        if let Some(group) = own {
-            source.hear(group);
-        }
-    }
-}
-
 /// The groups of an attempt in a worker process, on their way between the worker and the heartbeats.
 #[derive(Default)]
 pub struct Relayed {
@@ -121,12 +111,6 @@ impl Relayed {
             ..Self::default()
         }
     }
-}
-
-/// How often the sources of these regions want news, if any are aligned.
-pub fn update_interval(regions: &[Arc<Attempt>]) -> Option<Duration> {
-    let intervals = sources(regions).map(|(_, source)| source.spec.update_interval_ms);
-    intervals.min().map(Duration::from_millis)
 }
 
 #[cfg(test)]

@@ -12,7 +12,7 @@ use weir_dataflow::{Error, Result};
 use weir_proto::v1;
 
 use crate::runtime::chain::OperatorCut;
-use crate::runtime::region::Attempt;
+use crate::runtime::region::Region;
 use crate::runtime::subtask::{Cut, millis};
 
 /// Cuts that wait for those before them.
@@ -22,10 +22,10 @@ pub type CutQueue = mpsc::Sender<Cut>;
 const CUTS: usize = 64;
 
 /// Starts the task that works a subtask's cuts off.
-pub fn cut_queue(attempt: &Arc<Attempt>, subtask: SubtaskId) -> CutQueue {
+pub fn cut_queue(region: &Arc<Region>, subtask: SubtaskId) -> CutQueue {
     let (queue, mut inbox) = mpsc::channel::<Cut>(CUTS);
-    let own = Arc::clone(attempt);
-    attempt.spawn(async move {
+    let own = Arc::clone(region);
+    region.spawn(async move {
         while let Some(cut) = inbox.recv().await {
             complete(&own, subtask, cut).await;
         }
@@ -33,15 +33,15 @@ pub fn cut_queue(attempt: &Arc<Attempt>, subtask: SubtaskId) -> CutQueue {
     queue
 }
 
-async fn complete(attempt: &Arc<Attempt>, subtask: SubtaskId, cut: Cut) {
+async fn complete(region: &Arc<Region>, subtask: SubtaskId, cut: Cut) {
     let checkpoint = cut.barrier.checkpoint;
     let started = Instant::now();
-    let operators = match attempt.beside(move || finish(cut.operators)).await {
+    let operators = match region.run_blocking(move || finish(cut.operators)).await {
         Ok(operators) => operators,
         // A declined checkpoint would only restart the job.
-        Err(error) if error.is_fatal() => return attempt.report_failed(subtask, error),
+        Err(error) if error.is_fatal() => return region.report_failed(subtask, error),
         Err(error) => {
-            return attempt
+            return region
                 .decline(subtask, checkpoint.0, error.to_string())
                 .await;
         }
@@ -59,16 +59,16 @@ async fn complete(attempt: &Arc<Attempt>, subtask: SubtaskId, cut: Cut) {
         let Ok(recorded) = follows.await else {
             return;
         };
-        if attempt.has_given_up(checkpoint) {
+        if region.has_given_up(checkpoint) {
             return;
         }
         done.alignment_ms = recorded.alignment_ms;
-        let own = Arc::clone(attempt);
+        let own = Arc::clone(region);
         let upload = move || {
             let is_wanted = || !own.has_given_up(checkpoint);
             recorded.upload(&own.targets, &is_wanted)
         };
-        match attempt.beside(upload).await {
+        match region.run_blocking(upload).await {
             Ok(in_flight) => {
                 if let Some(first) = done.operators.first_mut() {
                     first.in_flight = in_flight;
@@ -76,12 +76,12 @@ async fn complete(attempt: &Arc<Attempt>, subtask: SubtaskId, cut: Cut) {
             }
             Err(error) => {
                 let reason = format!("failed to store in-flight rows: {error}");
-                return attempt.decline(subtask, checkpoint.0, reason).await;
+                return region.decline(subtask, checkpoint.0, reason).await;
             }
         }
     }
     done.async_ms = millis(started.elapsed());
-    attempt.acknowledge(done).await;
+    region.acknowledge(done).await;
 }
 
 /// Every operator's deferred work runs, also when one before it has failed: it may hold rows of a sink.

@@ -3,7 +3,6 @@
 use weir_common::ids::CheckpointId;
 use weir_proto::v1::SubtaskState;
 
-/// See the file's head.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Ending {
     /// Only this attempt: another one may go on from a snapshot.

@@ -1,21 +1,26 @@
 //! Runs subtasks: on slots, in this process's JVM, or in a worker process.
 
-pub mod alignment;
-pub mod backend;
-pub mod chain;
-pub mod checkpoint;
+mod alignment;
+mod backend;
+mod chain;
+mod checkpoint;
 pub mod copies;
 pub mod deploy;
 pub mod ending;
+pub mod execution;
 pub mod handover;
 pub mod hosted;
-pub mod in_flight;
+mod in_flight;
+mod in_process;
+pub mod jobs;
 pub mod kept_meters;
-pub mod meter;
-pub mod probe;
-pub mod region;
+mod meter;
+mod on_slots;
+pub mod options;
+mod region;
 pub mod registry;
-pub mod reports;
-pub mod slot;
+mod reports;
+pub mod resources;
+mod slot;
 pub mod subtask;
 pub mod worker;

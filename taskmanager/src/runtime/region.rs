@@ -1,11 +1,12 @@
-//! One region of a job's attempt, as far as it runs here: its subtasks, the tasks that serve them, and its end.
+//! The subtasks of one failover region in this process: their state, their reports to the job manager,
+//! and the background tasks that serve them.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::panic::AssertUnwindSafe;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::Duration;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::time::{Duration, Instant};
 
 use futures::FutureExt;
 use parking_lot::Mutex;
@@ -46,68 +47,57 @@ pub struct Member {
     pub alignment: Option<Arc<AlignedSource>>,
 }
 
-/// See the module's head.
-pub struct Attempt {
-    /// Which.
+pub struct Region {
+    /// Names the attempt that has deployed it.
     pub key: RegionKey,
-    /// The attempt that it belongs to now.
+    /// Later than that of `key` after it has survived a failover.
     belongs_to: AtomicU64,
-    /// As the deployment carried it; calls replace attempt and leader term by the newest ones.
+    /// That of the deployment. See [`Self::fence_at`].
     pub fence: v1::Fence,
     /// Where its snapshots go.
     pub targets: Arc<SnapshotTargets>,
-    /// Id of this task manager.
+    /// The ID of this task manager.
     pub task_manager: String,
-    /// The subtasks here.
     pub members: BTreeMap<SubtaskId, Member>,
-    /// Folder of its keyed state; removed with it, unless the region that has taken over from it goes on there.
+    /// Has its keyed state. A region that takes over from it continues in the same directory.
     pub folder: PathBuf,
-    /// Ends everything that works for it.
+    /// Ends its background tasks.
     pub cancel: CancellationToken,
-    /// All that works for it.
     pub tracker: TaskTracker,
-    /// The way to the job manager.
     pub leader: Arc<Leader>,
-    /// All subtasks have been handed to their slots.
-    pub started: AtomicBool,
-    /// Checkpoints up to this are over, as the job manager says.
+    created: Instant,
+    /// The number of subtasks that have started.
+    running: AtomicUsize,
+    /// The highest checkpoint that the job manager has aborted.
     given_up: AtomicU64,
-    /// Subtasks that are ready to take over.
+    /// The number of subtasks that are ready to take over.
     caught_up: watch::Sender<usize>,
-    /// Brings the subtasks up; it sees by itself that the attempt has ended, so that what it opened is closed.
-    pub bring_up: Mutex<Option<JoinHandle<()>>>,
+    bring_up: Mutex<Option<JoinHandle<()>>>,
     events: mpsc::Sender<SubtaskEvent>,
     reports: mpsc::Sender<v1::SubtaskReport>,
     acknowledgements: mpsc::Sender<v1::SubtaskAcknowledgement>,
 }
 
-/// What an attempt is made of.
-pub struct AttemptParts {
-    /// See [`Attempt::key`].
+/// See the fields of [`Region`].
+pub struct RegionParts {
     pub key: RegionKey,
-    /// See [`Attempt::fence`].
     pub fence: v1::Fence,
-    /// See [`Attempt::targets`].
     pub targets: Arc<SnapshotTargets>,
-    /// See [`Attempt::task_manager`].
     pub task_manager: String,
-    /// See [`Attempt::members`].
     pub members: BTreeMap<SubtaskId, Member>,
-    /// See [`Attempt::folder`].
     pub folder: PathBuf,
-    /// See [`Attempt::leader`].
     pub leader: Arc<Leader>,
 }
 
-impl Attempt {
+impl Region {
     /// Starts the tasks that serve the subtasks.
-    pub fn start(parts: AttemptParts) -> Arc<Self> {
+    pub fn start(parts: RegionParts) -> Arc<Self> {
         let count = parts.members.len();
         // Each subtask reports RUNNING, its end and at most one failure from each side, and has few checkpoints under way.
         let (events, event_inbox) = mpsc::channel(64 + 16 * count);
         let (reports, report_inbox) = mpsc::channel(16 + 8 * count);
         let (acknowledgements, acknowledged) = mpsc::channel(count.max(1));
-        let attempt = Arc::new(Self {
+        let region = Arc::new(Self {
             belongs_to: AtomicU64::new(parts.key.attempt.0),
             key: parts.key,
             fence: parts.fence,
@@ -118,7 +108,8 @@ impl Attempt {
             cancel: CancellationToken::new(),
             tracker: TaskTracker::new(),
             leader: parts.leader,
-            started: AtomicBool::new(false),
+            created: Instant::now(),
+            running: AtomicUsize::new(0),
             given_up: AtomicU64::new(0),
             caught_up: watch::Sender::new(0),
             bring_up: Mutex::new(None),
@@ -126,13 +117,13 @@ impl Attempt {
             reports,
             acknowledgements,
         });
-        let own = Arc::clone(&attempt);
-        attempt.spawn(async move { own.serve_events(event_inbox).await });
-        let own = Arc::clone(&attempt);
-        attempt.spawn(async move { reports::reports(&own, report_inbox).await });
-        let own = Arc::clone(&attempt);
-        attempt.spawn(async move { reports::acknowledgements(&own, acknowledged).await });
-        attempt
+        let own = Arc::clone(&region);
+        region.spawn(async move { own.serve_events(event_inbox).await });
+        let own = Arc::clone(&region);
+        region.spawn(async move { reports::reports(&own, report_inbox).await });
+        let own = Arc::clone(&region);
+        region.spawn(async move { reports::acknowledgements(&own, acknowledged).await });
+        region
     }
 
     /// Whether the job has a folder for checkpoints. Without, its sinks are committed when it finishes.
@@ -153,8 +144,14 @@ impl Attempt {
         });
     }
 
+    /// `work` is not dropped at a cancellation, because it must close what it has opened.
+    pub fn spawn_bring_up(self: &Arc<Self>, work: impl Future<Output = ()> + Send + 'static) {
+        let work = self.failing_on_panic(work);
+        *self.bring_up.lock() = Some(self.tracker.spawn(work));
+    }
+
     /// Makes a panic of `work` fail the attempt, which would otherwise wait for the task forever.
-    pub fn failing_on_panic<F: Future<Output = ()>>(
+    fn failing_on_panic<F: Future<Output = ()>>(
         self: &Arc<Self>,
         work: F,
     ) -> impl Future<Output = ()> + use<F> {
@@ -178,7 +175,7 @@ impl Attempt {
     /// # Errors
     /// Its own. A panic becomes one, and also fails the attempt, because it may have left an
     /// operator in any state.
-    pub async fn beside<T: Send + 'static>(
+    pub async fn run_blocking<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> Result<T> + Send + 'static,
     ) -> Result<T> {
@@ -216,8 +213,8 @@ impl Attempt {
         AttemptId(self.belongs_to.load(Ordering::Acquire))
     }
 
-    /// It runs on in the job's next attempt.
-    pub fn go_on_in(&self, attempt: AttemptId) {
+    /// Continues in the job's next attempt.
+    pub fn join(&self, attempt: AttemptId) {
         self.belongs_to.store(attempt.0, Ordering::Release);
     }
 
@@ -269,14 +266,35 @@ impl Attempt {
         })
     }
 
-    /// The subtask takes part from now on.
-    pub fn report_running(&self, subtask: SubtaskId) {
-        if let Some(member) = self.members.get(&subtask)
-            && member.meter.state() == SubtaskState::Deploying
-        {
-            member.meter.set_state(SubtaskState::Running);
-            self.report_state(subtask, SubtaskState::Running);
+    /// Each subtask is reported once.
+    pub fn report_running(&self, subtasks: &[SubtaskId]) {
+        // The job manager may trigger a checkpoint as soon as it has the last report.
+        let running = self.running.fetch_add(subtasks.len(), Ordering::AcqRel) + subtasks.len();
+        assert!(running <= self.members.len(), "a subtask has started twice");
+        if running == self.members.len() && !subtasks.is_empty() {
+            tracing::info!(
+                job = %self.key.job, attempt = self.key.attempt.0, subtasks = running,
+                took_ms = self.created.elapsed().as_millis() as u64, "subtasks are running"
+            );
         }
+        for subtask in subtasks {
+            if let Some(member) = self.members.get(subtask)
+                && member.meter.state() == SubtaskState::Deploying
+            {
+                member.meter.set_state(SubtaskState::Running);
+                self.report_state(*subtask, SubtaskState::Running);
+            }
+        }
+    }
+
+    pub fn aligned_sources(&self) -> impl Iterator<Item = &AlignedSource> {
+        let members = self.members.values();
+        members.filter_map(|member| member.alignment.as_deref())
+    }
+
+    pub fn operator_bytes(&self) -> u64 {
+        let members = self.members.values();
+        members.map(|member| member.meter.memory_bytes()).sum()
     }
 
     /// The subtask has failed outside of its slot.
@@ -461,8 +479,8 @@ impl Attempt {
         }
     }
 
-    /// All subtasks run in their slots.
+    /// All subtasks have started.
     pub fn is_started(&self) -> bool {
-        self.started.load(Ordering::Acquire)
+        self.running.load(Ordering::Acquire) == self.members.len()
     }
 }

@@ -6,7 +6,7 @@ use tokio::sync::mpsc;
 use weir_proto::v1;
 
 use crate::network::leader::CallError;
-use crate::runtime::region::Attempt;
+use crate::runtime::region::Region;
 
 /// Subtasks in one call.
 const SUBTASKS: usize = 1024;
@@ -14,48 +14,48 @@ const SUBTASKS: usize = 1024;
 const BYTES: usize = 8 << 20;
 
 /// Sends reports, in order.
-pub async fn reports(attempt: &Attempt, mut inbox: mpsc::Receiver<v1::SubtaskReport>) {
+pub async fn reports(region: &Region, mut inbox: mpsc::Receiver<v1::SubtaskReport>) {
     let mut waiting = Vec::new();
     while inbox.recv_many(&mut waiting, SUBTASKS).await > 0 {
         let subtasks = std::mem::take(&mut waiting);
-        let answer = attempt
+        let answer = region
             .leader
-            .call("ReportSubtask", &attempt.cancel, |mut client, term| {
+            .call("ReportSubtask", &region.cancel, |mut client, term| {
                 let request = v1::ReportSubtaskRequest {
-                    fence: Some(attempt.fence_at(term)),
-                    task_manager_id: attempt.task_manager.clone(),
+                    fence: Some(region.fence_at(term)),
+                    task_manager_id: region.task_manager.clone(),
                     subtasks: subtasks.clone(),
                 };
                 async move { client.report_subtask(request).await }
             })
             .await;
-        attempt.note(answer.err(), "report");
+        region.note(answer.err(), "report");
     }
 }
 
 /// Sends acknowledgements of checkpoints.
 pub async fn acknowledgements(
-    attempt: &Attempt,
+    region: &Region,
     mut inbox: mpsc::Receiver<v1::SubtaskAcknowledgement>,
 ) {
     let mut waiting = Vec::new();
     while inbox.recv_many(&mut waiting, SUBTASKS).await > 0 {
         for subtasks in calls(waiting.drain(..), BYTES) {
-            acknowledge(attempt, &subtasks).await;
+            acknowledge(region, &subtasks).await;
         }
     }
 }
 
-async fn acknowledge(attempt: &Attempt, subtasks: &[v1::SubtaskAcknowledgement]) {
-    let answer = attempt
+async fn acknowledge(region: &Region, subtasks: &[v1::SubtaskAcknowledgement]) {
+    let answer = region
         .leader
         .call(
             "AcknowledgeCheckpoint",
-            &attempt.cancel,
+            &region.cancel,
             |mut client, term| {
                 let request = v1::AcknowledgeCheckpointRequest {
-                    fence: Some(attempt.fence_at(term)),
-                    task_manager_id: attempt.task_manager.clone(),
+                    fence: Some(region.fence_at(term)),
+                    task_manager_id: region.task_manager.clone(),
                     subtasks: subtasks.to_vec(),
                 };
                 async move { client.acknowledge_checkpoint(request).await }
@@ -69,9 +69,9 @@ async fn acknowledge(attempt: &Attempt, subtasks: &[v1::SubtaskAcknowledgement])
         // Too large, for example. Else the job manager would wait for it until the checkpoint's time is over, and nobody would know why.
         let reason = format!("failed to deliver the checkpoint acknowledgement: {why}");
         let checkpoint = first.checkpoint_id;
-        attempt.decline(subtask.into(), checkpoint, reason).await;
+        region.decline(subtask.into(), checkpoint, reason).await;
     }
-    attempt.note(error, "acknowledgement");
+    region.note(error, "acknowledgement");
 }
 
 /// Divides acknowledgements among calls that stay below `limit`, in order.

@@ -4,6 +4,7 @@ mod applications;
 mod cdc;
 mod cluster;
 mod examples;
+mod executions;
 mod functions;
 mod itcases;
 mod jar_tables;

@@ -10,26 +10,26 @@ use weir_connectors_api::CheckContext;
 use weir_dataflow::Error;
 use weir_proto::v1;
 
-use crate::control::node::Node;
+use crate::runtime::resources::Resources;
 
 /// Each one takes a thread.
 const CONCURRENT_CHECKS: usize = 16;
 
 /// One result for each table, in the same order.
-pub async fn check(node: &Node, tables: Vec<v1::TableUse>) -> Vec<v1::TableConnection> {
-    let checks = futures::stream::iter(tables).map(|table| check_table(node, table));
+pub async fn check(resources: &Resources, tables: Vec<v1::TableUse>) -> Vec<v1::TableConnection> {
+    let checks = futures::stream::iter(tables).map(|table| check_table(resources, table));
     checks.buffered(CONCURRENT_CHECKS).collect().await
 }
 
-async fn check_table(node: &Node, table: v1::TableUse) -> v1::TableConnection {
+async fn check_table(resources: &Resources, table: v1::TableUse) -> v1::TableConnection {
     let name = table.table.clone();
     let context = CheckContext {
         table,
-        s3: node.options.s3.clone(),
-        access: node.options.job_access.clone(),
+        s3: resources.options.s3.clone(),
+        access: resources.options.job_access.clone(),
         runtime: Handle::current(),
     };
-    let connectors = Arc::clone(&node.options.connectors);
+    let connectors = Arc::clone(&resources.options.connectors);
     let checking = tokio::task::spawn_blocking(move || connectors.check_connection(&context));
     let checked = CheckContext::in_time(async {
         let joined = checking.await;

@@ -9,23 +9,19 @@ use weir_common::config::Config;
 use weir_common::secrets::redact;
 use weir_proto::v1;
 
-use crate::control::node::Node;
+use crate::runtime::resources::Resources;
 use crate::runtime::worker::fit_in_status;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// A thread keeps its permit after a timeout, because it cannot be stopped.
 static THREADS: Semaphore = Semaphore::const_new(2);
 
-/// Samples a source. Blocks. The binary supplies it, because it needs the connector crates.
-pub type Inference =
-    fn(&Config, v1::InferTableRequest) -> weir_dataflow::Result<v1::InferTableResponse>;
-
 pub async fn infer(
-    node: &Node,
+    resources: &Resources,
     config: Arc<Config>,
     request: v1::InferTableRequest,
 ) -> Result<v1::InferTableResponse, Status> {
-    let Some(inference) = node.options.inference else {
+    let Some(inference) = resources.options.inference else {
         return Err(Status::failed_precondition(
             "this task manager cannot infer tables",
         ));

@@ -19,7 +19,7 @@ use weir_dataflow::{Batch, Error, OperatorInfo, Result, SlotWaker, SourceEvent, 
 use weir_proto::v1;
 use weir_proto::v1::source_replay::Start;
 
-use crate::control::node::Node;
+use crate::runtime::resources::Resources;
 
 const SAMPLE_BYTES_MAX: usize = 16 << 20;
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -42,7 +42,7 @@ pub enum SampleError {
 
 /// Adds the rows to each sample, and returns a sentence on each table.
 pub async fn fill(
-    node: &Node,
+    resources: &Resources,
     graph: &v1::JobGraph,
     comparison: &mut v1::PlannedComparison,
 ) -> std::result::Result<Vec<String>, SampleError> {
@@ -56,7 +56,7 @@ pub async fn fill(
             let limit = sample
                 .repeats
                 .and_then(|index| positions.get(&index).cloned());
-            read(node, graph, sample, options, limit)
+            read(resources, graph, sample, options, limit)
         });
         let results = try_join_all(reads).await?;
         for ((index, sample), read) in due.into_iter().zip(results) {
@@ -106,7 +106,7 @@ impl Read {
 
 /// With a `limit`, it reads exactly the records before those positions.
 async fn read(
-    node: &Node,
+    resources: &Resources,
     graph: &v1::JobGraph,
     sample: &v1::TableSample,
     options: v1::DiffOptions,
@@ -143,12 +143,15 @@ async fn read(
         buffer_bytes: SAMPLE_BYTES_MAX,
         waker: SlotWaker::new(parker.unparker().clone()),
         clock: Clock::System,
-        s3: node.options.s3.clone(),
-        access: node.options.job_access.clone(),
+        s3: resources.options.s3.clone(),
+        access: resources.options.job_access.clone(),
         job_options: Arc::new(graph.options.clone()),
         runtime: Handle::current(),
     };
-    let (connectors, table) = (Arc::clone(&node.options.connectors), source.table.clone());
+    let (connectors, table) = (
+        Arc::clone(&resources.options.connectors),
+        source.table.clone(),
+    );
     let permit = READS.acquire().await;
     let thread = tokio::task::spawn_blocking(move || {
         let _permit = permit;

@@ -6,7 +6,7 @@ use std::fmt::Display;
 use tonic::Status;
 use weir_dataflow::Error;
 
-use crate::runtime::deploy::wiring::Location;
+use crate::network::exchange::Location;
 
 /// The other end of a stream, as errors describe it.
 #[derive(Debug, Clone)]

@@ -10,6 +10,18 @@ mod failure;
 pub mod receive;
 pub mod send;
 
+/// Metadata key of an exchange stream: the ID of the task manager that consumes it.
+pub const CONSUMER_KEY: &str = "weir-consumer";
+
+/// Where a subtask runs.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Location {
+    /// Id of the task manager.
+    pub task_manager: String,
+    /// HOST:PORT.
+    pub address: String,
+}
+
 /// A grant of no credits is a receipt: one opens the channel, and one follows each processed batch. Credits cannot tell that,
 /// because they are withheld while memory is short. Earlier releases ignore receipts and send none.
 const RECEIPT: u32 = 0;

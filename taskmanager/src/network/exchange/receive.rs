@@ -18,7 +18,7 @@ use super::send::describe;
 use super::{RECEIPT, codec};
 use crate::memory::exchange::{ExchangeMemory, Parcel};
 use crate::network::channel::{self, ChannelReceiver, Returned};
-use crate::runtime::deploy::wiring::Location;
+use crate::network::exchange::Location;
 
 /// Which stream.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]

@@ -19,7 +19,7 @@ use super::RECEIPT;
 use super::codec::Encoder;
 use super::failure::{Peer, reason};
 use crate::network::channel::Waiting;
-use crate::runtime::deploy::wiring::Location;
+use crate::network::exchange::Location;
 
 /// What may be sent on a channel.
 #[derive(Debug, Default)]
@@ -210,7 +210,7 @@ pub async fn open(
     let mut request = tonic::Request::new(request);
     if let Ok(id) = consumer.task_manager.parse() {
         let metadata = request.metadata_mut();
-        metadata.insert(crate::runtime::worker::CONSUMER_KEY, id);
+        metadata.insert(crate::network::exchange::CONSUMER_KEY, id);
     }
     let inbound = client.open(request).await?.into_inner();
     let mut credits = HashMap::new();

@@ -1,89 +1,34 @@
-//! Opens a region's subtasks and connections side by side, then starts all of them. Those that take over from others start one by one.
+//! Restores a region's native subtasks while its channels connect, then hands them to their slots.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use futures::FutureExt as _;
-use futures::future::{BoxFuture, join_all, try_join_all};
-use tokio::time::Instant;
-use tonic::Code;
-use weir_common::backoff::Backoff;
+use futures::future::join_all;
 use weir_common::ids::SubtaskId;
 use weir_common::settings::BUFFER_TIMEOUT;
 use weir_dataflow::debloat::BatchLimit;
 use weir_dataflow::schema::decode_schema;
 use weir_dataflow::{Error, Result, SlotWaker};
-use weir_proto::v1;
 
+use super::connect::{Connected, Connecting, Senders, SubtaskFailure};
 use super::open::{Opened, Site};
-use super::wiring::{ChannelKey, OutgoingStream, Wiring, targets_of};
-use crate::control::node::Node;
-use crate::network::channel::LocalSender;
-use crate::network::exchange::send::{self, RemoteSender, describe};
 use crate::network::input::{ChannelInput, InputChannel};
-use crate::network::output::{ChannelSender, EdgeOutput, Outputs};
+use crate::network::output::{EdgeOutput, Outputs};
 use crate::network::partition::Partitioner;
 use crate::runtime::chain::Chain;
+use crate::runtime::handover::predecessor::LocalPredecessors;
 use crate::runtime::handover::successor::{Predecessors, Successor};
-use crate::runtime::region::Attempt;
+use crate::runtime::on_slots::SlotExecution;
+use crate::runtime::region::Region;
 use crate::runtime::slot::{SlotCommand, guarded};
 use crate::runtime::subtask::{Input, Subtask};
 
-/// How long a peer may take to deploy its side of a stream.
-const PEER_TIMEOUT: Duration = Duration::from_secs(30);
-/// Receive windows of a stream that carries batches.
-const WINDOW_BYTES: u32 = 8 << 20;
-
-pub type SubtaskFailure = (SubtaskId, Error);
-
-/// Reports what fails. When the attempt is cancelled meanwhile, everything that was opened is closed and nothing is started.
-pub async fn bring_up(
-    node: Arc<Node>,
-    attempt: Arc<Attempt>,
-    site: Arc<Site>,
-    wiring: Wiring,
-    wakers: BTreeMap<SubtaskId, SlotWaker>,
-) {
-    let started = Instant::now();
-    let region = Region {
-        node: &node,
-        attempt: &attempt,
-        site: &site,
-        wakers: &wakers,
-    };
-    let all_run = match &site.predecessors {
-        Some(predecessors) => region.take_over(wiring, predecessors).await,
-        None => region.restore(region.connect(wiring).boxed()).await,
-    };
-    match all_run {
-        Ok(true) => forget_copies(&attempt, &site),
-        Ok(false) => return,
-        Err((subtask, error)) => return attempt.report_failed(subtask, error),
-    }
-    attempt.started.store(true, Ordering::Release);
-    for id in attempt.members.keys() {
-        attempt.report_running(*id);
-    }
-    tracing::info!(
-        job = %attempt.key.job, attempt = attempt.key.attempt.0, subtasks = attempt.members.len(),
-        took_ms = started.elapsed().as_millis() as u64, "subtasks are running"
-    );
-}
-
-/// The native subtasks that are being brought up.
-pub struct Region<'a> {
-    pub node: &'a Arc<Node>,
-    pub attempt: &'a Arc<Attempt>,
-    pub site: &'a Arc<Site>,
-    pub wakers: &'a BTreeMap<SubtaskId, SlotWaker>,
-}
-
-/// The ends of channels in this process that no subtask has taken yet.
-pub struct Connected {
-    pub senders: Senders,
-    pub receivers: BTreeMap<SubtaskId, Vec<InputChannel>>,
+pub struct BringUp {
+    pub slots: Arc<SlotExecution>,
+    pub site: Arc<Site>,
+    /// Of the native subtasks.
+    pub wakers: BTreeMap<SubtaskId, SlotWaker>,
 }
 
 /// The channels of a subtask.
@@ -93,20 +38,35 @@ struct Ends {
     outputs: Outputs,
 }
 
-impl Region<'_> {
-    /// Whether all run. `connecting` gives `None` if the attempt ends first.
-    pub async fn restore(
-        &self,
-        connecting: BoxFuture<'_, std::result::Result<Option<Connected>, SubtaskFailure>>,
-    ) -> std::result::Result<bool, SubtaskFailure> {
-        let opening = open_all(self.attempt, self.site, self.wakers);
-        let (connected, opened) = tokio::join!(connecting, opening);
-        let connected = connected.and_then(|connected| self.ends(connected));
+impl BringUp {
+    /// Reports what fails. If the region is cancelled meanwhile, it closes what it has opened.
+    pub async fn run(self, connecting: Connecting) {
+        let has_started = match &self.site.predecessors {
+            Some(predecessors) => self.take_over(connecting, predecessors).await,
+            None => self.restore(connecting).await,
+        };
+        match has_started {
+            Ok(true) => {
+                // The subtasks now have what they need of the local copies.
+                let (region, site) = (&self.slots.region, Arc::clone(&self.site));
+                region.tracker.spawn_blocking(move || site.forget_copies());
+                region.report_running(&Vec::from_iter(self.wakers.keys().copied()));
+            }
+            Ok(false) => {}
+            Err((subtask, error)) => self.slots.fail_start(subtask, error),
+        }
+    }
+
+    /// Returns whether all subtasks have started.
+    async fn restore(&self, connecting: Connecting) -> std::result::Result<bool, SubtaskFailure> {
+        let region = &self.slots.region;
+        let opening = open_all(region, &self.site, &self.wakers);
+        let (connected, opened) = tokio::join!(self.connect(connecting), opening);
         let mut opened = opened?;
         let connected = match connected {
-            Ok(connected) if !self.attempt.cancel.is_cancelled() => connected,
+            Ok(connected) if !region.cancel.is_cancelled() => connected,
             other => {
-                give_up(self.attempt, opened).await;
+                close_all(region, opened).await;
                 return other.map(|_| false);
             }
         };
@@ -121,63 +81,54 @@ impl Region<'_> {
         Ok(true)
     }
 
-    /// Whether all run. A subtask that fails says so at once: the others wait until the attempt is ended.
+    /// Starts the subtasks one by one, and returns whether all have started. A failure is reported at
+    /// once, because the others wait until the region is cancelled.
     async fn take_over(
         &self,
-        wiring: Wiring,
+        connecting: Connecting,
         predecessors: &Predecessors,
     ) -> std::result::Result<bool, SubtaskFailure> {
-        let connected = self.ends(self.connect(wiring).await?)?.into_iter();
+        let region = &self.slots.region;
+        let connected = self.connect(connecting).await?.into_iter();
         let subtasks = connected
             .zip(self.wakers.values())
             .map(|(ends, waker)| async move {
                 let id = ends.id;
                 let successor = Successor {
-                    node: self.node,
-                    attempt: self.attempt,
-                    site: self.site,
+                    local: LocalPredecessors {
+                        resources: &self.slots.resources,
+                        registry: &self.slots.registry,
+                    },
+                    region,
+                    site: &self.site,
                     predecessors,
                     id,
                     waker,
                 };
                 let started = async { self.start(ends, successor.take_over().await?).await }.await;
                 started
-                    .map_err(|error| self.attempt.report_failed(id, error))
+                    .map_err(|error| self.slots.fail_start(id, error))
                     .is_ok()
             });
         let started = join_all(subtasks).await;
-        Ok(!started.contains(&false) && !self.attempt.cancel.is_cancelled())
+        Ok(!started.contains(&false) && !region.cancel.is_cancelled())
     }
 
-    /// `None` if the attempt ends first.
+    /// The channels of all subtasks, in their order. Empty if the region is cancelled first.
     async fn connect(
         &self,
-        wiring: Wiring,
-    ) -> std::result::Result<Option<Connected>, SubtaskFailure> {
-        let streams = connect_all(self.node, self.attempt, wiring.outgoing);
-        let Some(remote) = self.attempt.cancel.run_until_cancelled(streams).await else {
-            return Ok(None);
-        };
-        Ok(Some(Connected {
-            senders: Senders {
-                local: wiring.local,
-                remote: remote?,
-            },
-            receivers: wiring.receivers,
-        }))
-    }
-
-    /// Of all subtasks, in their order.
-    fn ends(&self, connected: Option<Connected>) -> std::result::Result<Vec<Ends>, SubtaskFailure> {
-        let Some(Connected {
-            mut senders,
-            mut receivers,
-        }) = connected
-        else {
+        connecting: Connecting,
+    ) -> std::result::Result<Vec<Ends>, SubtaskFailure> {
+        let cancel = &self.slots.region.cancel;
+        let Some(connected) = cancel.run_until_cancelled(connecting).await else {
             return Ok(Vec::new());
         };
+        let Connected {
+            mut senders,
+            mut receivers,
+        } = connected?;
         let ends = |&id: &SubtaskId| {
-            let outputs = outputs(self.site, id, &mut senders);
+            let outputs = outputs(&self.site, id, &mut senders);
             Ok(Ends {
                 id,
                 inputs: receivers.remove(&id).unwrap_or_default(),
@@ -189,8 +140,8 @@ impl Region<'_> {
 
     /// Hands a subtask to its slot.
     async fn start(&self, mut ends: Ends, opened: Opened) -> Result<()> {
-        let (attempt, id) = (self.attempt, ends.id);
-        let member = attempt.members.get(&id);
+        let (region, id) = (&self.slots.region, ends.id);
+        let member = region.members.get(&id);
         let member = member.ok_or_else(|| Error::Internal(format!("{id} is not deployed here")))?;
         let checkpoints = self.site.graph.checkpoint.as_ref();
         let has_checkpoints = checkpoints.is_some_and(|config| config.interval_ms > 0);
@@ -212,26 +163,21 @@ impl Region<'_> {
         ends.outputs.tap = member.meter.tap();
         let chain = Chain::new(opened.operators.into(), ends.outputs);
         let (meter, clock) = (Arc::clone(&member.meter), self.site.clock.clone());
-        let (key, events) = (attempt.key.clone(), attempt.events());
+        let (key, events) = (region.key.clone(), region.events());
         let mut subtask = Box::new(Subtask::new(key, id, input, chain, meter, events, clock));
-        subtask.keep_journals_in(&self.node.folder);
+        subtask.keep_journals_in(&self.slots.resources.folder);
         let resumed = opened.position.map_or(Ok(()), |at| subtask.resume_at(at));
         // Also one that has failed: it is closed with those of its slot.
-        self.node
+        self.slots
+            .resources
             .command(member.slot, SlotCommand::Add(subtask))
             .await?;
         resumed
     }
 }
 
-/// Beside the start of the subtasks, which have what they need of the local copies.
-pub fn forget_copies(attempt: &Attempt, site: &Arc<Site>) {
-    let site = Arc::clone(site);
-    attempt.tracker.spawn_blocking(move || site.forget_copies());
-}
-
-async fn give_up(attempt: &Arc<Attempt>, opened: HashMap<SubtaskId, Opened>) {
-    let closing = attempt.tracker.spawn_blocking(move || {
+async fn close_all(region: &Arc<Region>, opened: HashMap<SubtaskId, Opened>) {
+    let closing = region.tracker.spawn_blocking(move || {
         for mut subtask in opened.into_values() {
             // A panic while closing changes nothing any more.
             let _ = guarded(|| {
@@ -247,7 +193,7 @@ async fn give_up(attempt: &Arc<Attempt>, opened: HashMap<SubtaskId, Opened>) {
 
 /// Opens all subtasks, each on a thread of its own. When one fails, the others are closed.
 async fn open_all(
-    attempt: &Arc<Attempt>,
+    region: &Arc<Region>,
     site: &Arc<Site>,
     wakers: &BTreeMap<SubtaskId, SlotWaker>,
 ) -> std::result::Result<HashMap<SubtaskId, Opened>, SubtaskFailure> {
@@ -256,7 +202,7 @@ async fn open_all(
         .map(|(id, waker)| {
             let (site, id, waker) = (Arc::clone(site), *id, waker.clone());
             let work = move || guarded(|| site.open(id, &waker));
-            (id, attempt.tracker.spawn_blocking(work))
+            (id, region.tracker.spawn_blocking(work))
         })
         .collect();
     let mut opened = HashMap::new();
@@ -275,119 +221,10 @@ async fn open_all(
     match failure {
         None => Ok(opened),
         Some(failure) => {
-            give_up(attempt, opened).await;
+            close_all(region, opened).await;
             Err(failure)
         }
     }
-}
-
-type RemoteSenders = HashMap<ChannelKey, RemoteSender>;
-
-/// The producers' ends of all channels that begin in this process.
-pub struct Senders {
-    pub local: HashMap<ChannelKey, LocalSender>,
-    pub remote: RemoteSenders,
-}
-
-impl Senders {
-    /// The channels of one source subtask of an edge, in the order of their targets.
-    pub fn take(
-        &mut self,
-        graph: &v1::JobGraph,
-        edge: &v1::Edge,
-        source: u32,
-    ) -> Result<Vec<ChannelSender>> {
-        let take = |target| {
-            let key = (edge.id, source, target);
-            let local = self.local.remove(&key).map(ChannelSender::Local);
-            let remote = || Some(ChannelSender::Remote(Box::new(self.remote.remove(&key)?)));
-            local
-                .or_else(remote)
-                .ok_or_else(|| Error::Internal(format!("channel {key:?} was not connected")))
-        };
-        targets_of(graph, edge, source)?.map(take).collect()
-    }
-}
-
-/// Opens the streams to other task managers.
-pub async fn connect_all(
-    node: &Arc<Node>,
-    attempt: &Arc<Attempt>,
-    streams: Vec<OutgoingStream>,
-) -> std::result::Result<RemoteSenders, SubtaskFailure> {
-    let streams = streams.into_iter().map(|it| connect(node, attempt, it));
-    Ok(try_join_all(streams).await?.into_iter().flatten().collect())
-}
-
-async fn connect(
-    node: &Arc<Node>,
-    attempt: &Arc<Attempt>,
-    stream: OutgoingStream,
-) -> std::result::Result<Vec<(ChannelKey, RemoteSender)>, SubtaskFailure> {
-    let producers: Vec<SubtaskId> = stream.channels.iter().map(|(_, id, _)| *id).collect();
-    let blame = producers.first().copied().unwrap_or(SubtaskId {
-        vertex: weir_common::ids::VertexId(0),
-        index: 0,
-    });
-    let failed = |message: String| {
-        let message = format!(
-            "cannot connect to task manager {} at {}: {message}",
-            stream.to.task_manager, stream.to.address
-        );
-        let error = Error::External {
-            system: "exchange",
-            message,
-        };
-        (blame, error)
-    };
-    let endpoint = node
-        .connect_peer(&stream.to.address, |endpoint| {
-            endpoint
-                .initial_stream_window_size(WINDOW_BYTES)
-                .initial_connection_window_size(WINDOW_BYTES)
-        })
-        .map_err(|error| failed(error.to_string()))?;
-    let targets: Vec<_> = stream
-        .channels
-        .iter()
-        .map(|(channel, _, waker)| (*channel, waker.clone()))
-        .collect();
-    let deadline = Instant::now() + PEER_TIMEOUT;
-    let mut failures = 0;
-    let (senders, pump) = loop {
-        let header = v1::ExchangeHeader {
-            fence: Some(attempt.fence.clone()),
-            edge: stream.edge,
-            producer_task_manager_id: attempt.task_manager.clone(),
-        };
-        let opening = send::open(endpoint.clone(), &stream.to, header, &targets);
-        match tokio::time::timeout_at(deadline, opening).await {
-            Ok(Ok(open)) => break open,
-            Err(_) => return Err(failed("timed out".to_owned())),
-            Ok(Err(status)) => {
-                let lasting = status.code() == Code::FailedPrecondition;
-                if lasting || Instant::now() >= deadline {
-                    return Err(failed(describe(&status)));
-                }
-                failures += 1;
-                let pause = Backoff::CALLS.delay_jittered(failures);
-                tokio::time::sleep(pause.min(Duration::from_millis(500))).await;
-            }
-        }
-    };
-    let (own, peer) = (Arc::clone(attempt), Arc::clone(node));
-    attempt.spawn(async move {
-        let error = pump.run().await;
-        if !own.have_ended(&producers) {
-            peer.fail_subtasks(&own, producers, &error).await;
-        }
-    });
-    let keyed = stream
-        .channels
-        .iter()
-        .zip(senders)
-        .map(|((channel, _, _), sender)| ((stream.edge, channel.source, channel.target), sender));
-    Ok(keyed.collect())
 }
 
 /// The outgoing edges of a subtask.

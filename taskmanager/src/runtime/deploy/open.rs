@@ -1,7 +1,7 @@
 //! Builds and opens the operators of one subtask, on a thread that may block: restores keyed state, opens connectors, commits what a
 //! restored snapshot had prepared.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -41,6 +41,7 @@ use crate::runtime::chain::ChainedOperator;
 use crate::runtime::handover::successor::Predecessors;
 use crate::runtime::subtask::Position;
 use crate::runtime::subtask::millis;
+use crate::user_code::function::{FunctionAttempt, FunctionHost, FunctionOptions};
 
 /// Opens what is outside of Weir. Tests have their own.
 pub trait Connectors: Send + Sync {
@@ -152,7 +153,7 @@ pub struct Site {
     /// The secrets and local paths that jobs may use.
     pub job_access: weir_connectors_api::JobAccess,
     /// How Python and Java functions are run.
-    pub functions: crate::FunctionOptions,
+    pub functions: FunctionOptions,
     /// Grants memory to function workers.
     pub account: Option<Arc<crate::memory::account::Account>>,
     /// Opens what is outside.
@@ -222,6 +223,28 @@ pub fn max_parallelism(graph: &v1::JobGraph, vertex: &v1::Vertex) -> u32 {
 }
 
 impl Site {
+    fn function_host(&self) -> FunctionHost<'_> {
+        // A slot runs the subtasks with the same index.
+        let slots = BTreeSet::from_iter(self.subtasks.iter().map(|subtask| subtask.index));
+        let attempt = FunctionAttempt {
+            job: &self.job,
+            id: self.attempt,
+            account: self.account.as_ref(),
+            slots: slots.len(),
+            is_handover: self.predecessors.is_some(),
+        };
+        FunctionHost {
+            attempt: Some(attempt),
+            ..FunctionHost::new(
+                &self.graph,
+                &self.functions,
+                &self.folder,
+                &self.s3,
+                &self.runtime,
+            )
+        }
+    }
+
     /// Restores the keyed state of a hosted operator instance. Blocks.
     ///
     /// # Errors
@@ -429,7 +452,7 @@ impl Site {
             buffer_bytes: self.connector_bytes,
             ..SourceContext::new(context, schema, splits, &self.graph, wait, access, runtime)
         };
-        let python = crate::FunctionHost::of(self).open_in_source(spec, context)?;
+        let python = self.function_host().open_in_source(spec, context)?;
         let reader = self.connectors.open_source(spec, source)?;
         let replay = self
             .graph
@@ -488,7 +511,7 @@ impl Site {
         } = link;
         let operator: Box<dyn Operator> = match &spec.kind {
             Some(Kind::Source(source)) if source.jar.is_some() => {
-                let calls = crate::FunctionHost::of(self).open_in_source(source, context)?;
+                let calls = self.function_host().open_in_source(source, context)?;
                 Box::new(JarSource::new(source, calls, context)?)
             }
             Some(Kind::Source(_)) => return Ok(()),
@@ -512,7 +535,8 @@ impl Site {
                 Box::new(LookupJoinOperator::new(join.clone(), table)?)
             }
             Some(kind) if !kind.python_functions().is_empty() => {
-                crate::FunctionHost::of(self).open(kind, spec.every_change, context)?
+                self.function_host()
+                    .open(kind, spec.every_change, context)?
             }
             _ => weir_operators::create(spec)?,
         };

@@ -13,11 +13,11 @@ use weir_proto::{JOB_GRAPH_VERSION, v1};
 
 use super::open::is_stateful;
 use super::wiring::{Places, vertex};
-use crate::control::node::Node;
 use crate::runtime::alignment::AlignedSource;
 use crate::runtime::handover::successor::Predecessors;
 use crate::runtime::meter::Meter;
-use crate::runtime::region::{Attempt, Member};
+use crate::runtime::region::{Member, Region};
+use crate::runtime::resources::Resources;
 
 /// A deploy command, checked.
 pub struct Plan {
@@ -38,7 +38,7 @@ pub struct Plan {
 impl Plan {
     /// # Errors
     /// If the command contradicts itself, or is for another task manager.
-    pub fn read(node: &Node, request: v1::DeployRequest) -> Result<Self> {
+    pub fn read(resources: &Resources, request: v1::DeployRequest) -> Result<Self> {
         let refuse = |what: String| Error::Config(format!("invalid deployment: {what}"));
         let graph = request.graph.ok_or_else(|| refuse("no graph".to_owned()))?;
         if graph.format_version > JOB_GRAPH_VERSION {
@@ -67,12 +67,12 @@ impl Plan {
             let id = subtask_id(deployment.subtask);
             let vertex = vertex(&plan.graph, id.vertex.0)?;
             let slot = deployment.slot as usize;
-            if id.index >= vertex.parallelism || slot >= node.slots.len() {
+            if id.index >= vertex.parallelism || slot >= resources.slots.len() {
                 return Err(refuse(format!(
                     "there is no subtask {id} or no slot {slot}"
                 )));
             }
-            if let Some(own) = node.slots.get(slot) {
+            if let Some(own) = resources.slots.get(slot) {
                 plan.wakers.insert(id, own.waker());
             }
             plan.slots.insert(id, slot);
@@ -82,6 +82,10 @@ impl Plan {
 
     /// The subtasks here that are to be brought up, with their wakers, by region. Those of the `kept` vertices run already.
     pub fn regions(&self, kept: &BTreeSet<u32>) -> BTreeMap<u32, BTreeMap<SubtaskId, SlotWaker>> {
+        // Coordinators can connect any two vertices, so a hosted job is one region.
+        if self.graph.has_hosted_vertices() {
+            return BTreeMap::from([(0, self.wakers.clone())]);
+        }
         let region_of = regions(&self.graph);
         let mut regions: BTreeMap<u32, BTreeMap<SubtaskId, SlotWaker>> = BTreeMap::new();
         for (id, waker) in &self.wakers {
@@ -95,7 +99,7 @@ impl Plan {
     }
 
     /// Whether the subtasks here of the `kept` vertices are those that `running` has.
-    pub fn has_kept(&self, kept: &BTreeSet<u32>, running: &[Arc<Attempt>]) -> bool {
+    pub fn has_kept(&self, kept: &BTreeSet<u32>, running: &[Arc<Region>]) -> bool {
         let wanted = self.slots.keys().filter(|id| kept.contains(&id.vertex.0));
         let wanted: BTreeSet<&SubtaskId> = wanted.collect();
         let there: BTreeSet<&SubtaskId> = running.iter().flat_map(|r| r.members.keys()).collect();
@@ -130,33 +134,42 @@ impl Plan {
     }
 
     /// The size of the pool from which operators take the memory for cached state. In a mixed job, that of the hosted operators.
-    pub fn state_cache_bytes(&self, node: &Node) -> u64 {
-        let budget = MemoryBudget::of(node.options.config.memory_bytes);
-        let on_heap = node.options.hosted.working_set_bytes;
+    pub fn state_cache_bytes(&self, resources: &Resources) -> u64 {
+        let budget = MemoryBudget::of(resources.options.config.memory_bytes);
+        let on_heap = resources.options.hosted.working_set_bytes;
         let on_heap = on_heap.filter(|_| self.graph.has_hosted_vertices());
         on_heap.unwrap_or(budget.working_set_bytes)
     }
 
     /// An equal share of that pool per slot, divided among the slot's stateful operators. It limits what a restore preloads.
-    pub fn operator_bytes(&self, node: &Node) -> usize {
+    pub fn operator_bytes(&self, resources: &Resources) -> usize {
         let pool_bytes = if self.graph.is_mixed() {
-            MemoryBudget::of(node.options.config.memory_bytes).working_set_bytes
+            MemoryBudget::of(resources.options.config.memory_bytes).working_set_bytes
         } else {
-            self.state_cache_bytes(node)
+            self.state_cache_bytes(resources)
         };
-        self.share(node, pool_bytes, is_stateful)
+        self.share(resources, pool_bytes, is_stateful)
     }
 
     /// The buffers of all sources and sinks get a quarter of the budget. The governor takes what they use from the state pools.
-    pub fn connector_bytes(&self, node: &Node) -> usize {
-        self.share(node, node.options.config.memory_bytes / 4, |operator| {
-            matches!(operator.kind, Some(Kind::Source(_) | Kind::Sink(_)))
-                && operator.jar().is_none()
-        })
+    pub fn connector_bytes(&self, resources: &Resources) -> usize {
+        self.share(
+            resources,
+            resources.options.config.memory_bytes / 4,
+            |operator| {
+                matches!(operator.kind, Some(Kind::Source(_) | Kind::Sink(_)))
+                    && operator.jar().is_none()
+            },
+        )
     }
 
     /// Of many slots on a small machine (an embedded cluster), only as many count as can be busy.
-    fn share(&self, node: &Node, bytes: u64, is_user: fn(&v1::Operator) -> bool) -> usize {
+    fn share(
+        &self,
+        resources: &Resources,
+        bytes: u64,
+        is_user: fn(&v1::Operator) -> bool,
+    ) -> usize {
         let mut users: HashMap<usize, u64> = HashMap::new();
         for (id, slot) in &self.slots {
             if let Ok(vertex) = vertex(&self.graph, id.vertex.0) {
@@ -169,7 +182,7 @@ impl Plan {
             }
         }
         let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
-        let busy = users.len().max(2 * cores).min(node.slots.len()).max(1);
+        let busy = users.len().max(2 * cores).min(resources.slots.len()).max(1);
         let most = users.into_values().max().unwrap_or(0).max(1);
         usize::try_from(bytes / busy as u64 / most).unwrap_or(usize::MAX)
     }

@@ -14,10 +14,11 @@ use weir_state::RestoreSource;
 use super::open::{Restore, Site};
 use super::plan::Plan;
 use super::wiring::{Wiring, WiringInput};
-use crate::control::node::Node;
 use crate::network::job_lookup::RemoteJobs;
 use crate::runtime::backend::{SnapshotTargets, inline_bytes, open_snapshots};
 use crate::runtime::region::Member;
+use crate::runtime::registry::Registry;
+use crate::runtime::resources::Resources;
 use crate::runtime::subtask::RegionKey;
 
 /// A region that can be brought up.
@@ -34,129 +35,136 @@ pub struct Prepared {
     pub wakers: BTreeMap<SubtaskId, SlotWaker>,
 }
 
-impl Node {
-    /// Checks everything that can be checked before a region's subtasks are opened.
-    ///
-    /// # Errors
-    /// If the deployment is incomplete, or names a place that can't be used.
-    pub fn prepare(
-        &self,
-        key: RegionKey,
-        plan: &Plan,
-        wakers: BTreeMap<SubtaskId, SlotWaker>,
-        checkpoint_base: &str,
-    ) -> Result<Prepared> {
-        let members = plan.members(&key.job, &self.address, wakers.keys())?;
-        if let Some(kept) = self.kept_meters.get() {
-            for (id, member) in &members {
-                kept.keep(&key.job, *id, Arc::clone(&member.meter));
-            }
-        }
-        Ok(Prepared {
-            site: self.site(&key, plan, &members, checkpoint_base)?,
-            members,
-            wiring: Wiring::new(&WiringInput {
-                job: &key.job,
-                attempt: key.attempt,
-                graph: &plan.graph,
-                own_id: &self.id,
-                places: &plan.places,
-                memory: &self.exchange_memory,
-                wakers: &wakers,
-            })?,
-            key,
-            wakers,
-        })
-    }
-
-    /// That of the region which hands over, if there is one here: databases that run on stay where they are.
-    fn folder_of(&self, key: &RegionKey) -> PathBuf {
-        let mut regions = self.all_regions().into_iter();
-        match regions.find(|it| it.key.job == key.job && it.key.region == key.region) {
-            Some(before) => before.folder.clone(),
-            None => self
-                .folder
-                .join(format!("{}-{}-{}", key.job, key.attempt, key.region)),
+/// Checks everything that can be checked before a region's subtasks are opened.
+///
+/// # Errors
+/// If the deployment is incomplete, or names a place that can't be used.
+pub fn prepare(
+    resources: &Resources,
+    registry: &Registry,
+    key: RegionKey,
+    plan: &Plan,
+    wakers: BTreeMap<SubtaskId, SlotWaker>,
+    checkpoint_base: &str,
+) -> Result<Prepared> {
+    let members = plan.members(&key.job, &resources.address, wakers.keys())?;
+    if let Some(kept) = resources.kept_meters.get() {
+        for (id, member) in &members {
+            kept.keep(&key.job, *id, Arc::clone(&member.meter));
         }
     }
+    Ok(Prepared {
+        site: site(
+            resources,
+            &key,
+            folder_of(resources, registry, &key),
+            plan,
+            &members,
+            checkpoint_base,
+        )?,
+        members,
+        wiring: Wiring::new(&WiringInput {
+            job: &key.job,
+            attempt: key.attempt,
+            graph: &plan.graph,
+            own_id: &resources.id,
+            places: &plan.places,
+            memory: &resources.pools.exchange,
+            wakers: &wakers,
+        })?,
+        key,
+        wakers,
+    })
+}
 
-    fn site(
-        &self,
-        key: &RegionKey,
-        plan: &Plan,
-        members: &BTreeMap<SubtaskId, Member>,
-        checkpoint_base: &str,
-    ) -> Result<Site> {
-        let s3 = self.options.s3.clone();
-        let job_access = self.options.job_access.clone();
-        // Released setups keep checkpoints in the data directory.
-        let local_paths = job_access
-            .local_paths
-            .clone()
-            .with_snapshots_in(&self.options.config.data_dir);
-        let open = |url: &str| open_snapshots(url, &s3, &local_paths);
-        let checkpoints = match checkpoint_base {
-            "" => None,
-            base => Some(open(base)?),
-        };
-        let restore = match &plan.restore {
-            None => None,
-            Some(from) => {
-                let base = open(&from.base)?;
-                let manifest = from.manifest.clone().unwrap_or_default();
-                let own = checkpoints.as_ref().map(Store::url);
-                let share_files = may_be_shared(&manifest, base.url(), own);
-                Some(Restore {
-                    manifest,
-                    source: RestoreSource { base, share_files },
-                    wanted: weir_edits::describe_state(&plan.graph)?,
-                })
-            }
-        };
-        let targets = SnapshotTargets {
-            attempt: key.attempt,
-            checkpoints,
-            s3: s3.clone(),
-            local_paths,
-            transfers: self.transfers.of_one(),
-            inline_bytes: inline_bytes(&plan.graph.options),
-        };
-        Ok(Site {
-            job: key.job.clone(),
-            attempt: key.attempt,
-            row_problems: members
-                .iter()
-                .map(|(id, member)| (*id, member.meter.row_problems().for_attempt()))
-                .collect(),
-            options: Arc::new(plan.graph.options.clone()),
-            restore,
-            targets: Arc::new(targets),
-            predecessors: plan.predecessors.clone(),
-            folder: self.folder_of(key),
-            memory: Arc::clone(&self.memory),
-            copies: self.copies(&key.job),
-            state_cache_bytes: plan.state_cache_bytes(self),
-            operator_bytes: plan.operator_bytes(self),
-            connector_bytes: plan.connector_bytes(self),
-            working_sets: Arc::clone(&self.working_sets),
-            clock: self.options.clock.clone(),
-            s3,
-            job_access,
-            functions: self.options.functions.clone(),
-            account: self.account.clone(),
-            connectors: Arc::clone(&self.options.connectors),
-            job_managers: JobManagers {
-                addresses: self.options.config.jobmanagers.clone(),
-                credentials: self.credentials.clone(),
-                jobs: Arc::new(RemoteJobs {
-                    addresses: self.options.config.jobmanagers.clone(),
-                    credentials: self.credentials.clone(),
-                    runtime: self.runtime.clone(),
-                }),
-            },
-            runtime: self.runtime.clone(),
-            graph: weir_operators::defer::for_execution(plan.graph.clone()),
-            subtasks: plan.slots.keys().copied().collect(),
-        })
+/// That of the region which hands over, if there is one here: databases that run on stay where they are.
+fn folder_of(resources: &Resources, registry: &Registry, key: &RegionKey) -> PathBuf {
+    let mut regions = registry.regions();
+    match regions.find(|other| other.key.job == key.job && other.key.region == key.region) {
+        Some(before) => before.folder.clone(),
+        None => resources
+            .folder
+            .join(format!("{}-{}-{}", key.job, key.attempt, key.region)),
     }
+}
+
+fn site(
+    resources: &Resources,
+    key: &RegionKey,
+    folder: PathBuf,
+    plan: &Plan,
+    members: &BTreeMap<SubtaskId, Member>,
+    checkpoint_base: &str,
+) -> Result<Site> {
+    let s3 = resources.options.s3.clone();
+    let job_access = resources.options.job_access.clone();
+    // Released setups keep checkpoints in the data directory.
+    let local_paths = job_access
+        .local_paths
+        .clone()
+        .with_snapshots_in(&resources.options.config.data_dir);
+    let open = |url: &str| open_snapshots(url, &s3, &local_paths);
+    let checkpoints = match checkpoint_base {
+        "" => None,
+        base => Some(open(base)?),
+    };
+    let restore = match &plan.restore {
+        None => None,
+        Some(from) => {
+            let base = open(&from.base)?;
+            let manifest = from.manifest.clone().unwrap_or_default();
+            let own = checkpoints.as_ref().map(Store::url);
+            let share_files = may_be_shared(&manifest, base.url(), own);
+            Some(Restore {
+                manifest,
+                source: RestoreSource { base, share_files },
+                wanted: weir_edits::describe_state(&plan.graph)?,
+            })
+        }
+    };
+    let targets = SnapshotTargets {
+        attempt: key.attempt,
+        checkpoints,
+        s3: s3.clone(),
+        local_paths,
+        transfers: resources.transfers.of_one(),
+        inline_bytes: inline_bytes(&plan.graph.options),
+    };
+    Ok(Site {
+        job: key.job.clone(),
+        attempt: key.attempt,
+        row_problems: members
+            .iter()
+            .map(|(id, member)| (*id, member.meter.row_problems().for_attempt()))
+            .collect(),
+        options: Arc::new(plan.graph.options.clone()),
+        restore,
+        targets: Arc::new(targets),
+        predecessors: plan.predecessors.clone(),
+        folder,
+        memory: Arc::clone(&resources.pools.state),
+        copies: resources.copies(&key.job),
+        state_cache_bytes: plan.state_cache_bytes(resources),
+        operator_bytes: plan.operator_bytes(resources),
+        connector_bytes: plan.connector_bytes(resources),
+        working_sets: Arc::clone(&resources.pools.working_sets),
+        clock: resources.options.clock.clone(),
+        s3,
+        job_access,
+        functions: resources.options.functions.clone(),
+        account: resources.pools.account.clone(),
+        connectors: Arc::clone(&resources.options.connectors),
+        job_managers: JobManagers {
+            addresses: resources.options.config.jobmanagers.clone(),
+            credentials: resources.credentials.clone(),
+            jobs: Arc::new(RemoteJobs {
+                addresses: resources.options.config.jobmanagers.clone(),
+                credentials: resources.credentials.clone(),
+                runtime: resources.runtime.clone(),
+            }),
+        },
+        runtime: resources.runtime.clone(),
+        graph: weir_operators::defer::for_execution(plan.graph.clone()),
+        subtasks: plan.slots.keys().copied().collect(),
+    })
 }

@@ -13,20 +13,12 @@ use weir_proto::v1::Partitioning;
 
 use crate::memory::exchange::ExchangeMemory;
 use crate::network::channel::{self, LocalSender};
+use crate::network::exchange::Location;
 use crate::network::exchange::receive::{ExpectedStream, StreamKey};
 use crate::network::input::{ChannelId, InputChannel};
 
-/// Where a subtask runs.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Location {
-    /// Id of the task manager.
-    pub task_manager: String,
-    /// HOST:PORT.
-    pub address: String,
-}
-
 /// Where all subtasks of a job run.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct Places {
     /// All that the attempt runs on.
     pub task_managers: Vec<Location>,

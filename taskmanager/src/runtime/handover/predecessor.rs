@@ -13,10 +13,11 @@ use weir_snapshot::rescale::range_from_proto;
 
 use super::failed;
 use super::journal::Journal;
-use crate::control::node::Node;
 use crate::runtime::chain::OperatorCut;
 use crate::runtime::checkpoint::finish;
-use crate::runtime::region::Attempt;
+use crate::runtime::region::Region;
+use crate::runtime::registry::Registry;
+use crate::runtime::resources::Resources;
 use crate::runtime::slot::{SlotCommand, guarded};
 use crate::runtime::subtask::{AttemptKey, Subtask};
 
@@ -39,34 +40,44 @@ impl Departure {
     }
 }
 
-impl Node {
+/// Reaches the subtasks in this process that hand over.
+pub struct LocalPredecessors<'a> {
+    pub resources: &'a Resources,
+    pub registry: &'a Registry,
+}
+
+impl LocalPredecessors<'_> {
     /// The region that has this subtask of the attempt before `next`, and its slot, if it runs here.
-    pub fn predecessor(&self, next: &AttemptKey, id: SubtaskId) -> Option<(Arc<Attempt>, usize)> {
-        self.regions(&next.before()).into_iter().find_map(|region| {
-            let slot = region.members.get(&id)?.slot;
-            Some((region, slot))
-        })
+    pub fn find(&self, next: &AttemptKey, id: SubtaskId) -> Option<(Arc<Region>, usize)> {
+        self.registry
+            .of(&next.before())
+            .iter()
+            .find_map(|execution| {
+                let region = Arc::clone(execution.region()?);
+                let slot = region.members.get(&id)?.slot;
+                Some((region, slot))
+            })
     }
 
     /// Calls a subtask of the attempt before `next` on its slot's thread.
     ///
     /// # Errors
     /// If it does not run here.
-    pub async fn ask_predecessor<T: Send + 'static>(
+    pub async fn ask<T: Send + 'static>(
         &self,
         next: &AttemptKey,
         id: SubtaskId,
         question: impl FnOnce(&mut Subtask) -> T + Send + 'static,
     ) -> Result<T> {
         let gone = || failed(format!("subtask {id} is no longer running"));
-        let (region, slot) = self.predecessor(next, id).ok_or_else(gone)?;
+        let (region, slot) = self.find(next, id).ok_or_else(gone)?;
         let (reply, answer) = oneshot::channel();
         let command = SlotCommand::Visit {
             region: region.key.clone(),
             subtask: id,
             visit: Box::new(move |subtask| drop(reply.send(question(subtask)))),
         };
-        self.command(slot, command).await?;
+        self.resources.command(slot, command).await?;
         answer.await.map_err(|_| gone())
     }
 
@@ -81,7 +92,7 @@ impl Node {
     ) -> Result<BoxStream<'static, Result<Part>>> {
         let id = request.predecessor.unwrap_or_default().into();
         let since = CheckpointId(request.checkpoint_id);
-        let reader = self.ask_predecessor(next, id, move |subtask| subtask.journal_since(since));
+        let reader = self.ask(next, id, move |subtask| subtask.journal_since(since));
         let groups = request.key_groups.as_ref().and_then(range_from_proto);
         Ok(reader.await??.parts(groups))
     }

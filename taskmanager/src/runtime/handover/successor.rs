@@ -16,12 +16,12 @@ use weir_proto::v1::exchange_client::ExchangeClient;
 use weir_proto::v1::journal_part::Part;
 use weir_snapshot::rescale::range_to_proto;
 
+use super::predecessor::LocalPredecessors;
 use super::{changes, failed};
-use crate::control::node::Node;
 use crate::network::exchange::send::describe;
 use crate::runtime::deploy::open::{Opened, Site};
 use crate::runtime::deploy::wiring::{Places, vertex};
-use crate::runtime::region::Attempt;
+use crate::runtime::region::Region;
 use crate::runtime::subtask::{AttemptKey, Subtask};
 
 type Parts = BoxStream<'static, Result<Part>>;
@@ -47,8 +47,8 @@ impl From<v1::Predecessors> for Predecessors {
 
 /// A subtask on its way to take over.
 pub struct Successor<'a> {
-    pub node: &'a Node,
-    pub attempt: &'a Attempt,
+    pub local: LocalPredecessors<'a>,
+    pub region: &'a Region,
     pub site: &'a Arc<Site>,
     pub predecessors: &'a Predecessors,
     pub id: SubtaskId,
@@ -64,8 +64,8 @@ impl Successor<'_> {
     pub async fn take_over(&self) -> Result<Opened> {
         let after = vertex(&self.site.graph, self.id.vertex.0)?.parallelism;
         let before = self.predecessors.dealt_anew.get(&self.id.vertex.0).copied();
-        let slot = self.attempt.members.get(&self.id).map(|member| member.slot);
-        let here = self.node.predecessor(&self.key(), self.id);
+        let slot = self.region.members.get(&self.id).map(|member| member.slot);
+        let here = self.local.find(&self.key(), self.id);
         if before.is_none() && here.map(|(_, slot)| slot) == slot {
             return self.inherit().await;
         }
@@ -83,13 +83,10 @@ impl Successor<'_> {
 
     async fn inherit(&self) -> Result<Opened> {
         let key = self.key();
-        let mut inheritance = self
-            .node
-            .ask_predecessor(&key, self.id, Subtask::name_heir)
-            .await?;
-        self.attempt.note_caught_up();
+        let mut inheritance = self.local.ask(&key, self.id, Subtask::name_heir).await?;
+        self.region.note_caught_up();
         let inherited = match self
-            .attempt
+            .region
             .cancel
             .run_until_cancelled(&mut inheritance)
             .await
@@ -111,17 +108,20 @@ impl Successor<'_> {
 
     async fn rebuild(&self, followed: Vec<Followed>) -> Result<Opened> {
         let (site, id, waker) = (Arc::clone(self.site), self.id, self.waker.clone());
-        let made = self.attempt.beside(move || site.make(id, &waker)).await?;
+        let made = self
+            .region
+            .run_blocking(move || site.make(id, &waker))
+            .await?;
         let made = Arc::new(Mutex::new(made));
         let following = self.follow(&followed, &made);
-        let handed = self.attempt.cancel.run_until_cancelled(following).await;
+        let handed = self.region.cancel.run_until_cancelled(following).await;
         let handed = handed.unwrap_or_else(|| Err(failed("the attempt has ended")));
         let (site, waker) = (Arc::clone(self.site), self.waker.clone());
         let open = move || {
             let made = std::mem::take(&mut *made.lock());
             made.or_closed(|made| site.take_over(id, &waker, made, &handed?))
         };
-        self.attempt.beside(open).await
+        self.region.run_blocking(open).await
     }
 
     /// Writes what the journals have into the operators' states; gives what they end with.
@@ -138,14 +138,14 @@ impl Successor<'_> {
             match part.ok_or_else(|| failed("the handover journal is truncated"))?? {
                 Part::Changes(changes) => {
                     let made = Arc::clone(made);
-                    self.attempt
-                        .beside(move || apply(&mut made.lock(), changes))
+                    self.region
+                        .run_blocking(move || apply(&mut made.lock(), changes))
                         .await?;
                 }
                 Part::CaughtUp(_) => {
                     caught_up += 1;
                     if caught_up == followed.len() {
-                        self.attempt.note_caught_up();
+                        self.region.note_caught_up();
                     }
                 }
                 Part::End(end) => {
@@ -162,14 +162,14 @@ impl Successor<'_> {
         let id = SubtaskId { index, ..self.id };
         let restored = self.site.restore.as_ref();
         let request = v1::FollowRequest {
-            fence: Some(self.attempt.fence.clone()),
+            fence: Some(self.region.fence.clone()),
             predecessor: Some(id.into()),
             checkpoint_id: restored.map_or(0, |from| from.manifest.checkpoint_id),
             key_groups: groups.map(range_to_proto),
         };
         match self.predecessors.places.of(id) {
-            Some(place) if place.task_manager == self.node.id => {
-                self.node.journal(&self.key(), &request).await
+            Some(place) if place.task_manager == self.local.resources.id => {
+                self.local.journal(&self.key(), &request).await
             }
             Some(place) => self.remote_journal(&place.address, request).await,
             None => Err(failed(format!("the location of subtask {id} is unknown"))),
@@ -195,7 +195,7 @@ impl Successor<'_> {
         if let Some(known) = connections.get(address) {
             return Ok(known.clone());
         }
-        let made = self.node.credentials.connect(address);
+        let made = self.local.resources.credentials.connect(address);
         let made = made.map_err(|error| failed(error.to_string()))?;
         connections.insert(address.to_owned(), made.clone());
         Ok(made)

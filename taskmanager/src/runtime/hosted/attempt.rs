@@ -133,13 +133,8 @@ impl HostedAttempt {
         }
     }
 
-    /// Something that the subtask needs, such as an exchange stream, has failed.
-    pub fn fail(&self, subtask: Option<SubtaskId>, error: &Error) {
-        self.reporter().fail(subtask, error);
-    }
-
     pub(super) async fn request(&self, request: Vec<u8>) -> std::result::Result<Vec<u8>, Status> {
-        if !self.parts.has_coordinators || !self.reporter().attempt.is_started() {
+        if !self.parts.has_coordinators || !self.reporter().region.is_started() {
             return Err(Status::unavailable(
                 "the job's coordinators are not running on this task manager",
             ));
@@ -205,11 +200,11 @@ impl HostedAttempt {
             reason = opened.runtime.death() => reason,
             () = tokio::time::sleep(options.cancel_timeout) => self.describe_stuck(opened),
         };
-        options.report_stuck(&self.reporter().attempt.key.job, message);
+        options.report_stuck(&self.reporter().region.key.job, message);
     }
 
     fn describe_stuck(&self, opened: &Opened) -> String {
-        let members = &self.reporter().attempt.members;
+        let members = &self.reporter().region.members;
         let running = opened.subtasks.iter().find(|it| !it.is_closed());
         let who = running.and_then(|it| Some((members.get(&it.id)?, it.id.index)));
         let who = who.map_or_else(

@@ -1,15 +1,14 @@
 //! Prepares the JVM, the artifacts, the keyed state and the connections of a hosted attempt
-//! concurrently, and then hands the attempt to Java, and its native subtasks to their slots.
+//! concurrently, and then hands the attempt to Java.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use futures::FutureExt as _;
 use futures::future::try_join_all;
 use tokio::sync::watch;
 use weir_common::ids::SubtaskId;
 use weir_dataflow::schema::decode_schema;
-use weir_dataflow::{Error, Result, SlotWaker};
+use weir_dataflow::{Error, Result};
 use weir_jvm::Exported;
 use weir_proto::v1;
 
@@ -18,30 +17,29 @@ use super::blobs::RestoredBlobs;
 use super::channels::{Barriers, ChannelContext, SubtaskChannels};
 use super::code::{self, Code};
 use super::describe::Description;
+use super::execution::JvmExecution;
 use super::protocol;
 use super::runtime::{self, Runtime};
 use super::signals::Signals;
 use super::store::OperatorStore;
 use super::subtask::{HostedOperator, HostedSubtask};
-use crate::control::node::Node;
 use crate::network::input::InputChannel;
 use crate::network::output::ChannelSender;
-use crate::runtime::deploy::bring_up::{
-    Connected, Region, Senders, SubtaskFailure, connect_all, forget_copies,
-};
+use crate::runtime::deploy::connect::{Connected, Connecting, Senders, SubtaskFailure};
 use crate::runtime::deploy::open::Site;
-use crate::runtime::deploy::wiring::{Places, Wiring, vertex};
-use crate::runtime::region::Attempt;
+use crate::runtime::deploy::wiring::{Places, vertex};
+use crate::runtime::execution::Execution;
+use crate::runtime::on_slots::{FailureHandler, SlotExecution};
+use crate::runtime::region::Region;
+use crate::runtime::resources::Resources;
 
-pub struct BringUp {
-    pub node: Arc<Node>,
-    pub hosted: Arc<HostedAttempt>,
-    pub site: Arc<Site>,
-    pub places: Places,
+pub struct JvmBringUp {
+    pub(super) resources: Arc<Resources>,
+    pub(super) hosted: Arc<HostedAttempt>,
+    pub(super) site: Arc<Site>,
+    pub(super) places: Places,
     /// Of the hosted subtasks here.
-    pub signals: BTreeMap<SubtaskId, Arc<Signals>>,
-    /// Of the native subtasks here.
-    pub native: BTreeMap<SubtaskId, SlotWaker>,
+    pub(super) signals: BTreeMap<SubtaskId, Arc<Signals>>,
 }
 
 /// A subtask's operators with their restored keyed state.
@@ -51,66 +49,52 @@ struct Restored {
     barriers: Arc<Barriers>,
 }
 
-impl BringUp {
-    pub async fn run(self, wiring: Wiring) {
-        let native = Region {
-            node: &self.node,
-            attempt: self.attempt(),
-            site: &self.site,
-            wakers: &self.native,
-        };
-        match native
-            .restore(self.open_unless_cancelled(wiring).boxed())
-            .await
-        {
-            Ok(true) => {
-                forget_copies(self.attempt(), &self.site);
-                for id in self.native.keys() {
-                    self.hosted.reporter().running(*id);
-                }
-            }
-            Ok(false) => {}
-            Err((subtask, error)) => self.hosted.fail(Some(subtask), &error),
-        }
+impl JvmBringUp {
+    pub fn runs(&self, subtask: SubtaskId) -> bool {
+        self.signals.contains_key(&subtask)
     }
 
-    async fn open_unless_cancelled(
-        &self,
-        wiring: Wiring,
-    ) -> std::result::Result<Option<Connected>, SubtaskFailure> {
-        let opened = self
-            .attempt()
-            .cancel
-            .run_until_cancelled(self.open(wiring))
-            .await;
-        let first = self
-            .signals
-            .keys()
-            .chain(self.native.keys())
-            .next()
-            .copied();
-        let first = first.unwrap_or_else(|| SubtaskId::from(v1::SubtaskId::default()));
-        opened.transpose().map_err(|error| (first, error))
+    /// A failure must also end the waits for Java.
+    pub fn failure_handler(&self) -> FailureHandler {
+        let reporter = Arc::clone(self.hosted.reporter());
+        Box::new(move |subtask, error| reporter.fail(subtask, error))
     }
 
-    fn attempt(&self) -> &Arc<Attempt> {
-        &self.hosted.reporter().attempt
+    pub fn execution(&self, slots: Arc<SlotExecution>) -> Arc<dyn Execution> {
+        let java = Arc::clone(&self.hosted);
+        Arc::new(JvmExecution { java, slots })
     }
 
     /// Returns the channels that are left for the native subtasks.
-    async fn open(&self, wiring: Wiring) -> Result<Connected> {
-        let (site, options) = (&self.site, &self.node.options.hosted);
+    pub async fn open(
+        self,
+        connecting: Connecting,
+    ) -> std::result::Result<Connected, SubtaskFailure> {
+        let mut subtasks = self.signals.keys().chain(self.region().members.keys());
+        let first = subtasks.next().copied();
+        let first = first.unwrap_or_else(|| SubtaskId::from(v1::SubtaskId::default()));
+        let opened = self.open_in_java(connecting).await;
+        opened.map_err(|error| (first, error))
+    }
+
+    fn region(&self) -> &Arc<Region> {
+        &self.hosted.reporter().region
+    }
+
+    async fn open_in_java(&self, connecting: Connecting) -> Result<Connected> {
+        let (site, options) = (&self.site, &self.resources.options.hosted);
         let job = &code::settings(&site.graph)?;
-        let connecting = connect_all(&self.node, self.attempt(), wiring.outgoing);
-        let (runtime, python, code, restored, remote) = tokio::try_join!(
+        let (runtime, python, code, restored, connected) = tokio::try_join!(
             Runtime::get(&options.java, &job.flink_version),
             runtime::python(options, job),
-            Code::fetch(&self.node, self.attempt(), site),
+            Code::fetch(&self.resources, self.region(), site),
             try_join_all(self.signals.keys().map(|id| self.restore(*id))),
             async { connecting.await.map_err(|(_, error)| error) },
         )?;
-        let (mut receivers, local) = (wiring.receivers, wiring.local);
-        let mut senders = Senders { local, remote };
+        let Connected {
+            mut senders,
+            mut receivers,
+        } = connected;
         let endpoint = Exported::endpoint(Arc::<HostedAttempt>::clone(&self.hosted));
         let mut description = Description {
             site,
@@ -140,7 +124,7 @@ impl BringUp {
 
     fn fail_if_dead(&self, runtime: Arc<Runtime>) {
         let reporter = Arc::clone(self.hosted.reporter());
-        self.attempt().spawn(async move {
+        self.region().spawn(async move {
             let error = Error::Internal(runtime.death().await);
             reporter.fail(None, &error);
         });
@@ -148,7 +132,7 @@ impl BringUp {
 
     async fn restore(&self, id: SubtaskId) -> Result<Restored> {
         let site = Arc::clone(&self.site);
-        self.attempt().beside(move || restore(&site, id)).await
+        self.region().run_blocking(move || restore(&site, id)).await
     }
 
     /// In the order of `Edge.source_output`.
@@ -214,7 +198,7 @@ impl BringUp {
         outputs: Vec<Vec<ChannelSender>>,
     ) -> Result<HostedSubtask> {
         let id = restored.id;
-        let known = self.attempt().members.get(&id).zip(self.signals.get(&id));
+        let known = self.region().members.get(&id).zip(self.signals.get(&id));
         let (member, signals) =
             known.ok_or_else(|| Error::Internal(format!("{id} is not deployed here")))?;
         let reporter = Arc::clone(self.hosted.reporter());

@@ -10,9 +10,9 @@ use weir_dataflow::{Error, Result};
 use weir_proto::v1;
 
 use super::protocol::LocalFile;
-use crate::control::node::Node;
 use crate::runtime::deploy::open::Site;
-use crate::runtime::region::Attempt;
+use crate::runtime::region::Region;
+use crate::runtime::resources::Resources;
 use crate::user_code::artifacts;
 use crate::user_code::java;
 
@@ -27,8 +27,8 @@ pub struct Code {
 }
 
 impl Code {
-    pub async fn fetch(node: &Node, attempt: &Attempt, site: &Arc<Site>) -> Result<Self> {
-        let cache = node.artifact_dir(&site.job);
+    pub async fn fetch(resources: &Resources, region: &Region, site: &Arc<Site>) -> Result<Self> {
+        let cache = resources.artifact_dir(&site.job);
         let mut code = Self::default();
         if let Some(job) = &site.graph.hosted {
             let fetch = |artifact| artifacts::fetch(artifact, &job.location, &cache, &site.s3);
@@ -47,10 +47,10 @@ impl Code {
                 });
             }
         } else if let Some(environment) = site.graph.java.as_deref() {
-            let config = &node.options.hosted.java;
+            let config = &resources.options.hosted.java;
             code.jars = java::class_path(environment, config, &cache, &site.s3).await?;
             let site = Arc::clone(site);
-            code.jar_tables = Some(attempt.beside(move || jar_tables(&site)).await?);
+            code.jar_tables = Some(region.run_blocking(move || jar_tables(&site)).await?);
         }
         let temp_dir = site.folder.join("tmp");
         let failed = |error| Error::io(format!("cannot create {}", temp_dir.display()), error);

@@ -1,7 +1,6 @@
 //! Reports what happens to a hosted attempt, and ends all waits for Java when it fails.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use tokio::sync::watch;
@@ -10,7 +9,7 @@ use weir_common::secrets::redact;
 use weir_dataflow::{Error, Result};
 
 use super::protocol::Failure;
-use crate::runtime::region::Attempt;
+use crate::runtime::region::Region;
 use crate::runtime::subtask::{EventKind, SubtaskEvent};
 
 /// A failure's text is stored in the Raft log.
@@ -19,39 +18,26 @@ const MAX_FAILURE_BYTES: usize = 32 << 10;
 const JAVA_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 
 pub struct Reporter {
-    pub attempt: Arc<Attempt>,
+    pub region: Arc<Region>,
     /// The first failure.
     failure: watch::Sender<Option<String>>,
-    running: AtomicUsize,
 }
 
 impl Reporter {
-    pub fn new(attempt: Arc<Attempt>) -> Self {
+    pub fn new(region: Arc<Region>) -> Self {
         Self {
-            attempt,
+            region,
             failure: watch::Sender::new(None),
-            running: AtomicUsize::new(0),
         }
     }
 
     pub fn is_cancelled(&self) -> bool {
-        self.attempt.cancel.is_cancelled()
-    }
-
-    /// Called once for each subtask.
-    pub fn running(&self, subtask: SubtaskId) {
-        // The job manager may trigger a checkpoint as soon as it has the last report.
-        if self.running.fetch_add(1, Ordering::AcqRel) + 1 == self.attempt.members.len() {
-            self.attempt.started.store(true, Ordering::Release);
-            let key = &self.attempt.key;
-            tracing::info!(job = %key.job, attempt = key.attempt.0, "subtasks are running");
-        }
-        self.attempt.report_running(subtask);
+        self.region.cancel.is_cancelled()
     }
 
     pub fn tell(&self, subtask: SubtaskId, kind: EventKind) {
         let event = SubtaskEvent { subtask, kind };
-        if self.attempt.events().try_send(event).is_err() {
+        if self.region.events().try_send(event).is_err() {
             let error = Error::Internal("the attempt's event queue is full".to_owned());
             self.fail(Some(subtask), &error);
         }
@@ -82,11 +68,11 @@ impl Reporter {
         let text = shortened(&failure.error);
         self.failure.send_if_modified(|first| {
             if first.is_some() {
-                tracing::debug!(job = %self.attempt.key.job, %subtask, error = text, "another failure");
+                tracing::debug!(job = %self.region.key.job, %subtask, error = text, "another failure");
                 return false;
             }
             let operator = failure.operator.as_deref();
-            self.attempt
+            self.region
                 .report_failure(subtask, operator, text.clone(), failure.fatal);
             *first = Some(text);
             true
@@ -94,7 +80,7 @@ impl Reporter {
     }
 
     fn or_first(&self, subtask: Option<SubtaskId>) -> Option<SubtaskId> {
-        subtask.or_else(|| self.attempt.members.keys().next().copied())
+        subtask.or_else(|| self.region.members.keys().next().copied())
     }
 
     /// Waits for Java to do `what`, unless the attempt fails or is cancelled first.
@@ -108,7 +94,7 @@ impl Reporter {
             biased;
             message = failed => message,
             value = done => return Ok(value),
-            () = self.attempt.cancel.cancelled() => "the attempt was cancelled".to_owned(),
+            () = self.region.cancel.cancelled() => "the attempt was cancelled".to_owned(),
             () = tokio::time::sleep(JAVA_TIMEOUT) => format!("timed out waiting for {what}"),
         };
         Err(Error::External {

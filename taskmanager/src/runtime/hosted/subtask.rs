@@ -98,7 +98,7 @@ impl HostedSubtask {
         self.channels.abort(checkpoint);
         let own = Arc::clone(self);
         let abort = move || own.stores().for_each(|store| store.aborted(checkpoint));
-        self.reporter.attempt.tracker.spawn_blocking(abort);
+        self.reporter.region.tracker.spawn_blocking(abort);
     }
 
     /// Waits until the task's thread has ended, and returns its accumulators.
@@ -115,7 +115,7 @@ impl HostedSubtask {
     fn running(&self) {
         let is_first = |it: &mut Progress| !std::mem::replace(&mut it.is_running, true);
         if self.progress.send_if_modified(is_first) {
-            self.reporter.running(self.id);
+            self.reporter.region.report_running(&[self.id]);
         }
     }
 
@@ -191,7 +191,7 @@ impl HostedSubtask {
     }
 
     fn upload_later(&self, blob: Bytes, barrier: Barrier) -> Deferred<v1::FileRef> {
-        let attempt = Arc::clone(&self.reporter.attempt);
+        let attempt = Arc::clone(&self.reporter.region);
         Box::new(move || {
             let is_wanted = || !attempt.has_given_up(barrier.checkpoint);
             blobs::write(blob, &barrier, &attempt.targets, &is_wanted)

@@ -4,15 +4,16 @@ use std::error::Error as _;
 
 use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
+use tokio_util::sync::CancellationToken;
 use tonic::{Response, Status, Streaming};
 use weir_common::limits::CONTROL_MESSAGE_BYTES;
 use weir_proto::transport::Channel;
 use weir_proto::v1;
 use weir_proto::v1::task_manager_control_client::TaskManagerControlClient;
 
-use super::loopback;
 use super::splice::{Credit, splice};
 use super::supervisor::{REPORT_HEAD_START, Worker};
+use crate::network::loopback;
 
 pub type ControlClient = TaskManagerControlClient<Channel>;
 
@@ -24,10 +25,7 @@ pub fn control_client(channel: Channel) -> ControlClient {
 
 impl Worker {
     /// Makes a call once the worker is ready. If the worker dies, the error says why.
-    pub async fn forward<T, R>(
-        &self,
-        call: impl FnOnce(ControlClient) -> R,
-    ) -> Result<Response<T>, Status>
+    pub async fn forward<T, R>(&self, call: impl FnOnce(ControlClient) -> R) -> Result<T, Status>
     where
         R: Future<Output = Result<Response<T>, Status>>,
     {
@@ -37,7 +35,7 @@ impl Worker {
             status = self.ended() => return Err(status),
         };
         match answer {
-            Ok(response) => Ok(Response::new(response.into_inner())),
+            Ok(response) => Ok(response.into_inner()),
             Err(status) => Err(self.explain(status).await),
         }
     }
@@ -47,16 +45,13 @@ impl Worker {
         &self,
         header: v1::ExchangeHeader,
         frames: Streaming<v1::ExchangeFrame>,
+        stopped: CancellationToken,
     ) -> Result<ReceiverStream<Credit>, Status> {
-        let number = header.fence.as_ref().map(|fence| fence.attempt);
-        let attempt = self.attempt().filter(|it| Some(it.fence.attempt) == number);
-        let attempt =
-            attempt.ok_or_else(|| Status::not_found("the attempt is not deployed yet"))?;
         // Each stream has a connection of its own, as between task managers.
         let (address, _) = self.ready().await?;
         let channel = loopback::connect(&self.credentials()?, &address);
         let channel = channel.map_err(|error| Status::internal(error.to_string()))?;
-        match splice(header, frames, channel, attempt.stopped.clone()).await {
+        match splice(header, frames, channel, stopped).await {
             Ok(credits) => Ok(credits),
             Err(status) => Err(self.explain(status).await),
         }

@@ -12,11 +12,11 @@ use tonic::{Request, Response, Status};
 use tonic_prost::ProstCodec;
 use weir_proto::v1;
 
-use crate::control::node::Node;
 use crate::network::job_lookup;
+use crate::runtime::resources::Resources;
 
 #[derive(Clone)]
-pub struct Jobs(pub Arc<Node>);
+pub struct Jobs(pub Arc<Resources>);
 
 impl NamedService for Jobs {
     const NAME: &'static str = "weir.v1.JobService";
@@ -44,7 +44,7 @@ impl Service<http::Request<Body>> for Jobs {
     }
 }
 
-struct GetJob(Arc<Node>);
+struct GetJob(Arc<Resources>);
 
 impl UnaryService<v1::GetJobRequest> for GetJob {
     type Response = v1::GetJobResponse;
@@ -57,11 +57,11 @@ impl UnaryService<v1::GetJobRequest> for GetJob {
 
 /// Leaves out what the sink does not need, such as failures, which can quote rows.
 async fn get_job(
-    node: Arc<Node>,
+    resources: Arc<Resources>,
     request: v1::GetJobRequest,
 ) -> Result<Response<v1::GetJobResponse>, Status> {
-    let addresses = &node.options.config.jobmanagers;
-    let answer = job_lookup::get_job(addresses, &node.credentials, request).await;
+    let addresses = &resources.options.config.jobmanagers;
+    let answer = job_lookup::get_job(addresses, &resources.credentials, request).await;
     // The metadata could redirect the worker to the leader.
     let answer = answer.map_err(|status| Status::new(status.code(), status.message()))?;
     Ok(Response::new(v1::GetJobResponse {

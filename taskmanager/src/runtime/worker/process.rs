@@ -19,8 +19,8 @@ use super::cause::Cause;
 use super::output::Output;
 use super::protocol::{Assignment, WorkerSpec};
 use super::sizing::{self, Memory, TEMPORARY};
-use crate::control::node::Node;
 use crate::memory::account::Grant;
+use crate::runtime::resources::Resources;
 use crate::user_code::{self, Environment};
 
 /// How long a process may take to exit after it has announced that, such as for shutdown hooks.
@@ -31,17 +31,17 @@ const LIBRARY_VARIABLES: [&str; 2] = ["WEIR_CACHE", "WEIR_JAVA_HOST"];
 
 /// A worker's own directory. It is removed when this is dropped.
 pub struct Directory {
-    node: Arc<Node>,
+    resources: Arc<Resources>,
     path: PathBuf,
 }
 
 impl Directory {
-    pub fn create(node: &Arc<Node>) -> io::Result<Self> {
+    pub fn create(resources: &Arc<Resources>) -> io::Result<Self> {
         let name = format!("{DIRECTORY_PREFIX}-{}", uuid::Uuid::new_v4().simple());
-        let path = std::path::absolute(node.folder.join(name))?;
+        let path = std::path::absolute(resources.folder.join(name))?;
         std::fs::create_dir_all(path.join(TEMPORARY))?;
-        let node = Arc::clone(node);
-        Ok(Self { node, path })
+        let resources = Arc::clone(resources);
+        Ok(Self { resources, path })
     }
 
     pub fn path(&self) -> &Path {
@@ -51,7 +51,7 @@ impl Directory {
 
 impl Drop for Directory {
     fn drop(&mut self) {
-        self.node.remove_later(&self.path);
+        self.resources.remove_later(&self.path);
     }
 }
 

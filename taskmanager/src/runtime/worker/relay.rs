@@ -21,27 +21,27 @@ use weir_proto::v1::job_manager_control_server::{JobManagerControl, JobManagerCo
 use weir_proto::v1::result_service_server::ResultServiceServer;
 use weir_proto::v1::task_manager_control_server::{TaskManagerControl, TaskManagerControlServer};
 
-use super::CONSUMER_KEY;
 use super::forward::control_client;
 use super::jobs::Jobs;
-use super::loopback::{self, Gate};
 use super::results::Results;
 use super::splice::{Credit, read_header, splice};
 use super::supervisor::{Deployed, Worker};
-use crate::control::node::Node;
+use crate::network::exchange::CONSUMER_KEY;
 use crate::network::leader::{CallError, Client};
+use crate::network::loopback::{self, Gate};
+use crate::runtime::resources::Resources;
 
 type Answer<T> = Result<Response<T>, Status>;
 
 /// Serves until the result is dropped.
 pub fn serve(
-    node: &Arc<Node>,
+    resources: &Arc<Resources>,
     worker: &Arc<Worker>,
     listener: TcpListener,
     token: &str,
 ) -> DropGuard {
     let relay = Arc::new(Relay {
-        node: Arc::clone(node),
+        resources: Arc::clone(resources),
         worker: Arc::clone(worker),
         peers: Mutex::default(),
     });
@@ -53,12 +53,12 @@ pub fn serve(
         ExchangeServer::from_arc(relay).max_decoding_message_size(EXCHANGE_MESSAGE_BYTES);
     let gate = Gate::new(token);
     let results = ResultServiceServer::new(Results {
-        node: Arc::clone(node),
+        resources: Arc::clone(resources),
         worker: Arc::clone(worker),
     });
     let results = results.max_decoding_message_size(EXCHANGE_MESSAGE_BYTES);
     let results_gate = Gate::new(&transport::results_token(token));
-    let jobs = InterceptedService::new(Jobs(Arc::clone(node)), gate.clone());
+    let jobs = InterceptedService::new(Jobs(Arc::clone(resources)), gate.clone());
     let router = loopback::server()
         .add_service(InterceptedService::new(results, results_gate))
         .add_optional_service(worker.access.is_some().then_some(jobs))
@@ -66,13 +66,13 @@ pub fn serve(
         .add_service(InterceptedService::new(task_manager, gate.clone()))
         .add_service(InterceptedService::new(exchange, gate));
     let incoming = transport::incoming(listener, None, ClientCertificates::Optional);
-    let stop = node.shutdown.child_token();
+    let stop = resources.shutdown.child_token();
     tokio::spawn(router.serve_with_incoming_shutdown(incoming, stop.clone().cancelled_owned()));
     stop.drop_guard()
 }
 
 struct Relay {
-    node: Arc<Node>,
+    resources: Arc<Resources>,
     worker: Arc<Worker>,
     /// The channels for coordinator messages, by task manager.
     peers: Mutex<Vec<(v1::TaskManagerLocation, Channel)>>,
@@ -97,7 +97,7 @@ impl Relay {
     {
         let attempt = self.admit(fence)?;
         let calling = self
-            .node
+            .resources
             .leader
             .call(method, &attempt.stopped, |client, term| {
                 let fence = v1::Fence {
@@ -115,7 +115,7 @@ impl Relay {
     }
 
     fn connect(&self, peer: &v1::TaskManagerLocation) -> Result<Channel, Status> {
-        let channel = self.node.credentials.connect(&peer.address);
+        let channel = self.resources.credentials.connect(&peer.address);
         channel.map_err(|error| Status::invalid_argument(error.to_string()))
     }
 
@@ -161,7 +161,7 @@ impl JobManagerControl for Relay {
         let call = |mut client: Client, fence| {
             let request = v1::ReportSubtaskRequest {
                 fence: Some(fence),
-                task_manager_id: self.node.id.clone(),
+                task_manager_id: self.resources.id.clone(),
                 ..request.clone()
             };
             async move { client.report_subtask(request).await }
@@ -178,7 +178,7 @@ impl JobManagerControl for Relay {
         let call = |mut client: Client, fence| {
             let request = v1::AcknowledgeCheckpointRequest {
                 fence: Some(fence),
-                task_manager_id: self.node.id.clone(),
+                task_manager_id: self.resources.id.clone(),
                 ..request.clone()
             };
             async move { client.acknowledge_checkpoint(request).await }
@@ -195,7 +195,7 @@ impl JobManagerControl for Relay {
         let call = |mut client: Client, fence| {
             let request = v1::DeclineCheckpointRequest {
                 fence: Some(fence),
-                task_manager_id: self.node.id.clone(),
+                task_manager_id: self.resources.id.clone(),
                 ..request.clone()
             };
             async move { client.decline_checkpoint(request).await }
@@ -240,7 +240,7 @@ impl Exchange for Relay {
         let (metadata, _, mut frames) = request.into_parts();
         let mut header = read_header(&mut frames).await?;
         let attempt = self.admit(header.fence.as_ref())?;
-        header.producer_task_manager_id = self.node.id.clone();
+        header.producer_task_manager_id = self.resources.id.clone();
         let consumer = metadata.get(CONSUMER_KEY).and_then(|id| id.to_str().ok());
         let mut peers = attempt.task_managers.iter();
         let peer = peers.find(|peer| Some(peer.task_manager_id.as_str()) == consumer);

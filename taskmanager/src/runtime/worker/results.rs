@@ -13,7 +13,7 @@ use weir_proto::v1::result_service_client::ResultServiceClient;
 use weir_proto::v1::result_service_server::ResultService;
 
 use super::supervisor::Worker;
-use crate::control::node::Node;
+use crate::runtime::resources::Resources;
 
 const ADDRESS: &str = "collect.address";
 const TOKEN: &str = "collect.token";
@@ -46,7 +46,7 @@ pub fn send_to_relay(graph: &mut v1::JobGraph) {
 }
 
 pub(super) struct Results {
-    pub node: Arc<Node>,
+    pub resources: Arc<Resources>,
     pub worker: Arc<Worker>,
 }
 
@@ -60,11 +60,13 @@ impl ResultService for Results {
         let first = frames.message().await?.ok_or_else(unknown_query)?;
         let attempt = self.worker.attempt().ok_or_else(unknown_query)?;
         let address = match attempt.result_addresses.get(&first.token) {
-            Some(address) if address.is_empty() => self.node.options.config.jobmanagers.first(),
+            Some(address) if address.is_empty() => {
+                self.resources.options.config.jobmanagers.first()
+            }
             named => named,
         };
         let address = address.ok_or_else(unknown_query)?;
-        let channel = self.node.credentials.for_results().connect(address);
+        let channel = self.resources.credentials.for_results().connect(address);
         let channel = channel.map_err(|error| Status::invalid_argument(error.to_string()))?;
         let mut client =
             ResultServiceClient::new(channel).max_encoding_message_size(EXCHANGE_MESSAGE_BYTES);

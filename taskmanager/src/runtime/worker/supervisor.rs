@@ -25,12 +25,13 @@ use super::access::TableAccess;
 use super::cause::{Cause, fit_in_status};
 use super::process::{Directory, Launch, Process};
 use super::protocol::{Assignment, JobAssignment, Report};
+use super::relay;
 use super::sizing::Memory;
-use super::{loopback, relay};
-use crate::control::node::Node;
 use crate::memory::account::Account;
+use crate::network::loopback;
 use crate::runtime::alignment::Relayed;
 use crate::runtime::copies::COPIES;
+use crate::runtime::resources::Resources;
 
 /// A worker without an attempt waits this long for the next one, to keep its compiled code.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -44,8 +45,9 @@ pub struct Deployed {
     pub task_managers: Vec<v1::TaskManagerLocation>,
     /// The subtask that is reported as failed if the worker dies, and the name of its vertex.
     pub first_subtask: (v1::SubtaskId, String),
-    /// `None` while it is being cancelled.
-    pub status: Mutex<Option<v1::RunningAttempt>>,
+    pub status: Mutex<v1::RunningAttempt>,
+    /// Cancelled when its cancellation begins.
+    pub ending: CancellationToken,
     /// Cancelled when the attempt is gone from this task manager.
     pub gone: CancellationToken,
     /// Also cancelled when its worker has died. Ends its relayed streams.
@@ -100,10 +102,9 @@ pub struct Worker {
 }
 
 impl Worker {
-    /// Starts the process in the background, for this first attempt.
-    pub fn start(
-        node: &Arc<Node>,
-        config: &Arc<Config>,
+    /// With its first attempt. [`Self::supervise`] starts the process.
+    pub fn new(
+        resources: &Resources,
         job: JobId,
         graph: Option<&v1::JobGraph>,
         slots: usize,
@@ -118,7 +119,7 @@ impl Worker {
             is_retired: false,
             killed_for: None,
         };
-        let worker = Arc::new(Self {
+        Arc::new(Self {
             job,
             slots,
             access,
@@ -126,15 +127,12 @@ impl Worker {
             settings: graph
                 .map(|graph| WorkerSettings::of(&graph.options))
                 .unwrap_or_default(),
-            account: node.account.clone(),
+            account: resources.pools.account.clone(),
             token: loopback::new_token(),
             state: Mutex::new(state),
             phase: watch::Sender::new(Phase::Starting),
-            stop: node.shutdown.child_token(),
-        });
-        let supervising = Arc::clone(&worker).supervise(Arc::clone(node), Arc::clone(config));
-        node.tracker.spawn(supervising);
-        worker
+            stop: resources.shutdown.child_token(),
+        })
     }
 
     pub fn attempt(&self) -> Option<Arc<Deployed>> {
@@ -218,10 +216,11 @@ impl Worker {
         }
     }
 
-    async fn supervise(self: Arc<Self>, node: Arc<Node>, config: Arc<Config>) {
+    /// Returns when the process has ended and its attempt is gone.
+    pub async fn supervise(self: &Arc<Self>, resources: &Arc<Resources>, config: &Config) {
         let count = metrics::gauge!(WORKERS);
         count.increment(1.0);
-        let ran = self.run(&node, &config).await;
+        let ran = self.run(resources, config).await;
         count.decrement(1.0);
         let cannot_start = |error| Some(Cause::internal(format!("it cannot be started: {error}")));
         let failure = ran.unwrap_or_else(cannot_start);
@@ -233,7 +232,7 @@ impl Worker {
         let message = self.log_end(failure.as_ref());
         let reporting = async {
             if let (Some(attempt), Some(_)) = (&attempt, &failure) {
-                report_failure(&node, attempt, &message).await;
+                report_failure(resources, attempt, &message).await;
             }
         };
         let mut reporting = std::pin::pin!(reporting);
@@ -247,9 +246,8 @@ impl Worker {
                 }
                 attempt.gone.cancelled().await;
             };
-            node.shutdown.run_until_cancelled(remaining).await;
+            resources.shutdown.run_until_cancelled(remaining).await;
         }
-        node.workers.remove(&self);
     }
 
     /// Returns the message for the job manager.
@@ -265,16 +263,25 @@ impl Worker {
     }
 
     /// Runs the process to its end. Returns `None` if it was stopped because it is not needed.
-    async fn run(self: &Arc<Self>, node: &Arc<Node>, config: &Config) -> io::Result<Option<Cause>> {
-        let directory = Directory::create(node)?;
+    async fn run(
+        self: &Arc<Self>,
+        resources: &Arc<Resources>,
+        config: &Config,
+    ) -> io::Result<Option<Cause>> {
+        let directory = Directory::create(resources)?;
         // Local copies of checkpoint files outlive the worker.
-        let copies = std::path::absolute(node.folder.join(COPIES))?;
+        let copies = std::path::absolute(resources.folder.join(COPIES))?;
         std::fs::create_dir_all(&copies)?;
         std::os::unix::fs::symlink(copies, directory.path().join(COPIES))?;
         let (listener, relay_address) = loopback::listen().await?;
-        let _relay = relay::serve(node, self, listener, &self.token);
-        let memory_bytes = node.options.config.memory_bytes;
-        let usual = Memory::of(&config.worker, memory_bytes, self.slots, node.slots.len());
+        let _relay = relay::serve(resources, self, listener, &self.token);
+        let memory_bytes = resources.options.config.memory_bytes;
+        let usual = Memory::of(
+            &config.worker,
+            memory_bytes,
+            self.slots,
+            resources.slots.len(),
+        );
         let grant = self
             .account
             .as_ref()
@@ -289,8 +296,8 @@ impl Worker {
         };
         let assignment = Assignment::Job(JobAssignment {
             job_id: self.job.to_string(),
-            task_manager_id: node.id.clone(),
-            task_manager_address: node.address.clone(),
+            task_manager_id: resources.id.clone(),
+            task_manager_address: resources.address.clone(),
             relay: relay_address,
             token: self.token.clone(),
             state_cache_bytes: launch.memory.state_cache_bytes(),
@@ -352,9 +359,8 @@ impl Worker {
         if let Some(metrics) = report.metrics {
             state.metrics = metrics.into();
         }
-        if let Some(attempt) = &state.attempt
-            && let Some(status) = attempt.status.lock().as_mut()
-        {
+        if let Some(attempt) = &state.attempt {
+            let mut status = attempt.status.lock();
             let is_current = |it: &v1::RunningAttempt| {
                 it.job_id == status.job_id && it.attempt == status.attempt
             };
@@ -371,21 +377,22 @@ fn ended_status(message: &str) -> Status {
     Status::aborted(fit_in_status(message))
 }
 
-async fn report_failure(node: &Node, attempt: &Deployed, message: &str) {
-    match attempt.status.lock().as_mut() {
-        Some(status) => {
-            status.activity.clear();
-            for subtask in &mut status.subtasks {
-                subtask.set_state(SubtaskState::Failed);
-            }
+async fn report_failure(resources: &Resources, attempt: &Deployed, message: &str) {
+    if attempt.ending.is_cancelled() {
+        return;
+    }
+    {
+        let mut status = attempt.status.lock();
+        status.activity.clear();
+        for subtask in &mut status.subtasks {
+            subtask.set_state(SubtaskState::Failed);
         }
-        None => return,
     }
     let (subtask, vertex) = &attempt.first_subtask;
     let location = FailureLocation {
         operator: vertex,
         subtask: subtask.index,
-        address: &node.address,
+        address: &resources.address,
     };
     let report = v1::SubtaskReport {
         subtask: Some(*subtask),
@@ -393,7 +400,7 @@ async fn report_failure(node: &Node, attempt: &Deployed, message: &str) {
         error: location.append_to(message),
         fatal: false,
     };
-    let reporting = node
+    let reporting = resources
         .leader
         .call("ReportSubtask", &attempt.gone, |mut client, term| {
             let request = v1::ReportSubtaskRequest {
@@ -401,7 +408,7 @@ async fn report_failure(node: &Node, attempt: &Deployed, message: &str) {
                     leader_term: term.0,
                     ..attempt.fence.clone()
                 }),
-                task_manager_id: node.id.clone(),
+                task_manager_id: resources.id.clone(),
                 subtasks: vec![report.clone()],
             };
             async move { client.report_subtask(request).await }

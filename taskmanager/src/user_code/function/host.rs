@@ -1,12 +1,13 @@
 //! Opens the operators that call functions, with a worker of the functions' language.
 
-use std::collections::BTreeSet;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::{Value, json};
 use tokio::runtime::Handle;
 use weir_common::config::{Config, S3Config};
+use weir_common::ids::{AttemptId, JobId};
 use weir_common::job_memory::Need;
 use weir_dataflow::{Error, OpenContext, Operator, Result};
 use weir_operators::python::{
@@ -19,8 +20,7 @@ use weir_proto::v1::python_function::Code;
 use super::protocol;
 use super::supervisor::Launch;
 use super::worker::WorkerProcess;
-use crate::memory::account::Grant;
-use crate::runtime::deploy::open::Site;
+use crate::memory::account::Account;
 use crate::user_code::java::{self, JavaOptions};
 use crate::user_code::python::{self, PythonOptions};
 
@@ -53,7 +53,18 @@ pub struct FunctionHost<'a> {
     pub(crate) folder: &'a Path,
     pub(crate) s3: &'a S3Config,
     pub(crate) runtime: &'a Handle,
-    pub(crate) site: Option<&'a Site>,
+    pub(crate) attempt: Option<FunctionAttempt<'a>>,
+}
+
+/// The attempt of a job whose functions run in a task manager.
+#[derive(Clone, Copy)]
+pub struct FunctionAttempt<'a> {
+    pub job: &'a JobId,
+    pub id: AttemptId,
+    pub account: Option<&'a Arc<Account>>,
+    /// The number of the job's slots in this process.
+    pub slots: usize,
+    pub is_handover: bool,
 }
 
 impl<'a> FunctionHost<'a> {
@@ -71,20 +82,7 @@ impl<'a> FunctionHost<'a> {
             folder,
             s3,
             runtime,
-            site: None,
-        }
-    }
-
-    pub(crate) fn of(site: &'a Site) -> Self {
-        Self {
-            site: Some(site),
-            ..Self::new(
-                &site.graph,
-                &site.functions,
-                &site.folder,
-                &site.s3,
-                &site.runtime,
-            )
+            attempt: None,
         }
     }
 
@@ -174,24 +172,26 @@ fn start_worker(
     let launch = Launch {
         operator: context.info.clone(),
         program,
-        grant: host.site.and_then(grant),
+        grant: host.attempt.and_then(|attempt| {
+            let need = Need::of(host.graph);
+            Some(
+                attempt
+                    .account?
+                    .grant(attempt.job.as_str(), need, attempt.slots),
+            )
+        }),
         setup: setup.to_string().into_bytes(),
         functions: names.collect::<Vec<_>>().join(", "),
         timeout: Some(timeout).filter(|timeout| !timeout.is_zero()),
     };
-    let wait = match host.site.and_then(|site| site.predecessors.as_ref()) {
-        Some(_) => HANDOVER_WAIT,
-        None => START_WAIT,
+    let is_handover = host.attempt.is_some_and(|attempt| attempt.is_handover);
+    let wait = if is_handover {
+        HANDOVER_WAIT
+    } else {
+        START_WAIT
     };
     let worker = WorkerProcess::start(launch, context.waker.clone(), wait)?;
     Ok(Box::new(worker))
-}
-
-fn grant(site: &Site) -> Option<Grant> {
-    let account = site.account.as_ref()?;
-    // A slot runs the subtasks with the same index.
-    let slots: BTreeSet<_> = site.subtasks.iter().map(|subtask| subtask.index).collect();
-    Some(account.grant(site.job.as_str(), Need::of(&site.graph), slots.len()))
 }
 
 fn describe_call(call: &BoundCall) -> Result<Value> {

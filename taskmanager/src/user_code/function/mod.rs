@@ -8,6 +8,6 @@ pub mod stacks;
 mod supervisor;
 mod worker;
 
-pub use host::{FunctionHost, FunctionOptions};
+pub use host::{FunctionAttempt, FunctionHost, FunctionOptions};
 pub use language::{Diagnosis, Language, Program};
 pub use output::Output;

@@ -108,8 +108,8 @@ fn install(
     }
     let requirements = scratch.join("requirements.txt");
     write(&requirements, environment.requirements.as_bytes())?;
-    if let Some(site) = host.site {
-        tracing::info!(job = %site.job, "installing Python requirements");
+    if let Some(attempt) = host.attempt {
+        tracing::info!(job = %attempt.job, "installing Python requirements");
     }
     let installed = tool::run(
         interpreter,
@@ -119,7 +119,7 @@ fn install(
         INSTALL_TIMEOUT,
     )?;
     // A job that has run before has valid requirements, so the package index may be down.
-    let has_run = host.site.is_some_and(|site| site.attempt.0 > 1);
+    let has_run = host.attempt.is_some_and(|attempt| attempt.id.0 > 1);
     installed.map_err(|message| match has_run {
         true => Error::External {
             system: "pip",

@@ -43,8 +43,8 @@ pub struct Route {
 pub fn start(route: Route, reporter: &Arc<Reporter>) -> Link {
     let (link, queue) = mpsc::channel(QUEUED_MESSAGES);
     let own = Arc::clone(reporter);
-    reporter.attempt.spawn(async move {
-        if let Err(reason) = run(&route, &own.attempt.fence, queue).await {
+    reporter.region.spawn(async move {
+        if let Err(reason) = run(&route, &own.region.fence, queue).await {
             let error = Error::External {
                 system: "exchange",
                 message: format!(
