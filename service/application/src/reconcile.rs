@@ -13,6 +13,7 @@
 //! 3. An update is rolled back only if its job has ended without a checkpoint.
 
 mod accept;
+mod advance;
 mod backfill;
 mod capture;
 pub mod change;
@@ -22,6 +23,7 @@ mod launch;
 pub mod layout;
 mod ledger;
 mod metadata;
+mod operation;
 mod ownership;
 mod profile;
 mod record;
@@ -39,9 +41,7 @@ mod versions;
 mod world;
 
 use weir_proto::v1;
-use weir_proto::v1::application_operation::Kind;
 use weir_proto::v1::application_state::Ending;
-use weir_proto::v1::operation_progress::Step;
 
 pub use accept::{Accepted, accept, check_no_backfill, check_precondition};
 pub use backfill::was_interrupted;
@@ -144,34 +144,7 @@ impl Pass<'_> {
             return false;
         };
         let before = progress.step();
-        let it = &mut progress;
-        match (it.kind(), before) {
-            (Kind::Stop | Kind::Delete, Step::Unspecified) => self.begin_stop(it),
-            (Kind::Snapshot, Step::Unspecified) => self.begin_snapshot(it),
-            (Kind::Delete, Step::Snapshot) => self.await_final_snapshot(it),
-            (Kind::DeleteSnapshot, _) => self.delete_snapshot(it),
-            (Kind::Rollback, Step::Unspecified) => {
-                // An operation before it may have replaced the state since the request.
-                undo_choice_of_state(&mut self.draft.state);
-                self.begin_switch(it);
-            }
-            (_, Step::Unspecified) => self.begin_switch(it),
-            (_, Step::Plan) => self.plan(it),
-            (_, Step::Check) => self.check(it),
-            (_, Step::Reserve) => self.reserve(it),
-            (_, Step::Rescale) => self.rescale(it),
-            (_, Step::Suspend) => self.suspend(it),
-            (_, Step::Cancel) => self.cancel(it),
-            (_, Step::Launch) => self.launch(it),
-            (_, Step::Await) => self.await_job(it),
-            (_, Step::Abort) => self.abort(it),
-            (_, Step::Snapshot) => self.await_snapshot(it),
-            (_, Step::Remove) => self.remove(it),
-            (_, Step::Replay) => self.replay(it),
-            (_, Step::CutOver) => self.cut_over(it),
-            (_, Step::Write) => self.write(it),
-            (_, Step::Abandon) => self.after_replay(it),
-        }
+        self.advance(&mut progress);
         match self.draft.state.queue.first_mut() {
             Some(first) if first.operation_id == progress.operation_id => {
                 first.clone_from(&progress);

@@ -6,7 +6,6 @@
 use super::world::failure;
 use weir_common::problem::{Action, Problem};
 use weir_proto::v1;
-use weir_proto::v1::application_operation::Kind;
 use weir_proto::v1::application_snapshot::{Status, Trigger};
 use weir_proto::v1::operation_progress::Step;
 use weir_proto::v1::snapshot_operation::Kind::Create;
@@ -160,16 +159,8 @@ impl Pass<'_> {
         self.enter(progress, Step::Snapshot, &description);
     }
 
-    pub(super) fn await_snapshot(&mut self, progress: &mut v1::OperationProgress) {
-        if self.capture_of(progress).is_none() {
-            return self.finish(progress);
-        }
-        match (self.gives_way_to(progress), progress.kind()) {
-            (None, Kind::Snapshot | Kind::Stop) => {}
-            (None, _) if !self.is_overdue(progress.step_started_ms) => {}
-            (Some(successor), Kind::Snapshot) => self.supersede(progress, successor),
-            _ => self.finish(progress),
-        }
+    pub(super) fn is_capturing(&self, progress: &v1::OperationProgress) -> bool {
+        self.capture_of(progress).is_some()
     }
 
     pub(super) fn advance_captures(&mut self) {

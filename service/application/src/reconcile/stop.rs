@@ -6,16 +6,29 @@ use weir_proto::v1::application_snapshot::{Status as SnapshotStatus, Trigger};
 use weir_proto::v1::application_state::Ending;
 use weir_proto::v1::operation_progress::Step;
 
+use super::operation::EndStep;
 use super::world::{GRACE_MS, Pass, failure};
 use super::{Effect, Outcome, layout};
 
 impl Pass<'_> {
-    pub(super) fn begin_stop(&mut self, progress: &mut v1::OperationProgress) {
-        match (self.draft.state.job_active, progress.force) {
-            (false, _) => self.after_stop(progress),
-            (true, false) => self.enter_suspend(progress),
-            (true, true) => self.enter(progress, Step::Cancel, "cancelling the job"),
+    /// Returns whether the job has ended.
+    pub(super) fn end_job(&mut self, progress: &mut v1::OperationProgress, step: EndStep) -> bool {
+        if !self.draft.state.job_active {
+            return true;
         }
+        match step {
+            EndStep::Begin if progress.force => {
+                self.enter(progress, Step::Cancel, "cancelling the job");
+            }
+            EndStep::Begin => self.enter_suspend(progress),
+            EndStep::Suspend => self.suspend(progress),
+            // Needs no timeout: a job's cancellation does not wait for unresponsive task managers.
+            EndStep::Cancel => {
+                let job_id = self.job_id();
+                self.want(Effect::Cancel { job_id });
+            }
+        }
+        false
     }
 
     pub(super) fn enter_suspend(&mut self, progress: &mut v1::OperationProgress) {
@@ -38,10 +51,7 @@ impl Pass<'_> {
 
     /// Stops at a final checkpoint, which is incremental and so shortens the pause. The snapshot is
     /// copied from it afterwards.
-    pub(super) fn suspend(&mut self, progress: &mut v1::OperationProgress) {
-        if !self.draft.state.job_active {
-            return self.after_stop(progress);
-        }
+    fn suspend(&mut self, progress: &mut v1::OperationProgress) {
         let age_ms = self.age_ms(progress.step_started_ms);
         let is_down = match self.job_state() {
             v1::JobState::Running | v1::JobState::Stopping => false,
@@ -69,17 +79,15 @@ impl Pass<'_> {
         self.enter(progress, Step::Cancel, &description);
     }
 
-    /// Needs no timeout: a job's cancellation does not wait for unresponsive task managers.
-    pub(super) fn cancel(&mut self, progress: &mut v1::OperationProgress) {
-        if !self.draft.state.job_active {
-            return self.after_stop(progress);
-        }
-        let job_id = self.job_id();
-        self.want(Effect::Cancel { job_id });
+    pub(super) fn record_stop(&mut self) {
+        let state = &mut self.draft.state;
+        assert!(!state.job_active);
+        state.set_ending(Ending::Stopped);
+        state.error.clear();
     }
 
-    fn after_stop(&mut self, progress: &mut v1::OperationProgress) {
-        if progress.kind() == Kind::Stop && self.awaits_uncommitted_output() {
+    pub(super) fn complete_stop(&mut self, progress: &mut v1::OperationProgress) {
+        if self.awaits_uncommitted_output() {
             return;
         }
         if progress.drain && self.draft.state.ending() != Ending::Finished {
@@ -88,25 +96,22 @@ impl Pass<'_> {
             );
             self.draft.add_error(progress.operation_id, &error);
         }
-        let state = &mut self.draft.state;
-        state.set_ending(Ending::Stopped);
-        state.error.clear();
-        match progress.kind() {
-            Kind::Delete if progress.snapshot.is_empty() || state.resume.is_none() => {
-                self.enter_remove(progress)
-            }
-            Kind::Delete => {
-                self.capture_final(progress);
-                let description = format!("keeping the state as snapshot '{}'", progress.snapshot);
-                self.enter(progress, Step::Snapshot, &description);
-            }
-            Kind::Stop if progress.force => self.finish(progress),
-            Kind::Stop => {
-                self.capture_checkpoint(progress, Trigger::Stop);
-                self.finish_after_snapshot(progress);
-            }
-            _ => self.enter_launch(progress),
+        self.record_stop();
+        if progress.force {
+            return self.finish(progress);
         }
+        self.capture_checkpoint(progress, Trigger::Stop);
+        self.finish_after_snapshot(progress);
+    }
+
+    pub(super) fn continue_deletion(&mut self, progress: &mut v1::OperationProgress) {
+        self.record_stop();
+        if progress.snapshot.is_empty() || self.draft.state.resume.is_none() {
+            return self.enter_remove(progress);
+        }
+        self.capture_final(progress);
+        let description = format!("keeping the state as snapshot '{}'", progress.snapshot);
+        self.enter(progress, Step::Snapshot, &description);
     }
 
     pub(super) fn await_final_snapshot(&mut self, progress: &mut v1::OperationProgress) {
