@@ -86,7 +86,7 @@ pub trait Execution: Send + Sync {
     /// Takes the lowest watermarks of the alignment groups, possibly of other jobs.
     fn align(&self, groups: &[v1::AlignedGroup]);
 
-    /// Starts a checkpoint or a handover at the sources.
+    /// Starts a checkpoint or a handover at the sources. Its region must have started.
     async fn trigger(&self, barrier: Barrier) -> Result<(), CommandError>;
 
     /// Commits a completed checkpoint. Returns the number of subtasks that are known to have committed.

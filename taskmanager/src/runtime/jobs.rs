@@ -79,7 +79,10 @@ impl Jobs {
         self.inherit_copies(&key, &request);
         let mut present = self.registry.of_job(&key.job);
         if request.predecessors.is_some() {
-            present.retain(|execution| execution.key() != key.before());
+            // A worker cannot hand over, and runs one attempt at a time.
+            present.retain(|execution| {
+                execution.key() != key.before() || execution.region().is_none()
+            });
         }
         let is_deployed = |execution: &Arc<dyn Execution>| execution.key().attempt >= key.attempt;
         if !present.is_empty() && present.iter().all(is_deployed) {
@@ -122,7 +125,7 @@ impl Jobs {
         }
     }
 
-    /// The process that will restore the files fetches them, so that it need not verify them again.
+    /// The process that runs the job fetches the files, so that it need not verify them again.
     pub async fn fetch_state(
         &self,
         job: &JobId,
@@ -140,8 +143,18 @@ impl Jobs {
         key: AttemptKey,
         ending: Ending,
     ) -> Result<v1::FinishResponse, CommandError> {
+        let jobs = Arc::clone(self);
+        self.detached(async move { jobs.finish_now(&key, ending).await })
+            .await?
+    }
+
+    async fn finish_now(
+        &self,
+        key: &AttemptKey,
+        ending: Ending,
+    ) -> Result<v1::FinishResponse, CommandError> {
         // The lock is not held yet, so that a cancellation can interrupt a slow commit.
-        let executions = self.registry.of(&key);
+        let executions = self.registry.of(key);
         let (mut accumulators, mut needs_commit) = (Vec::new(), false);
         for execution in &executions {
             let finished = execution.finish(ending).await?;
@@ -149,9 +162,9 @@ impl Jobs {
             needs_commit |= finished.needs_commit;
         }
         if needs_commit {
-            self.registry.complete(&key, END_OF_JOB).await?;
+            self.registry.complete(key, END_OF_JOB).await?;
         }
-        self.end(key, BTreeSet::new(), ending).await?;
+        self.end_now(key, &BTreeSet::new(), ending).await;
         let statuses = executions.iter().map(|execution| execution.status());
         Ok(v1::FinishResponse {
             subtasks: statuses.flat_map(|status| status.subtasks).collect(),

@@ -97,13 +97,6 @@ impl SlotExecution {
         }
     }
 
-    pub fn require_started(&self) -> Result<(), CommandError> {
-        if self.region.is_started() {
-            return Ok(());
-        }
-        Err(CommandError::NotRunning(self.key()))
-    }
-
     /// Runs the commits of the slots concurrently with `others`. A failed commit fails its subtask.
     pub async fn commit(
         &self,
@@ -249,7 +242,6 @@ impl Execution for SlotExecution {
     }
 
     async fn trigger(&self, barrier: Barrier) -> Result<(), CommandError> {
-        self.require_started()?;
         let mut answers = Vec::new();
         for (&subtask, member) in &self.region.members {
             if member.is_source {

@@ -102,6 +102,11 @@ impl Registry {
 
     pub async fn trigger(&self, key: &AttemptKey, barrier: Barrier) -> Result<(), CommandError> {
         let executions = self.require(key)?;
+        // A barrier that stops the sources cannot be taken back.
+        let mut regions = executions.iter().filter_map(|execution| execution.region());
+        if !regions.all(|region| region.is_started()) {
+            return Err(CommandError::NotRunning(key.clone()));
+        }
         let triggers = executions
             .iter()
             .map(|execution| execution.trigger(barrier.clone()));

@@ -4,6 +4,8 @@
 #[path = "../../../taskmanager/tests/support/master.rs"]
 mod master;
 
+use std::time::Duration;
+
 use sha2::{Digest, Sha256};
 use tempfile::TempDir;
 use tonic::Code;
@@ -62,14 +64,15 @@ impl Cluster {
     /// The graph of a bounded Java program.
     async fn plan_program(&self) -> v1::JobGraph {
         let content = std::fs::read(hosted::jar("tests/programs/cluster", LINE)).unwrap();
+        let jar = v1::Artifact {
+            name: "sums.jar".to_owned(),
+            sha256: hex::encode(Sha256::digest(&content)),
+            size_bytes: content.len() as u64,
+            content,
+        };
         let interval = ("execution.checkpointing.interval", "1 h");
         let program = v1::Program {
-            code: Some(v1::Artifact {
-                name: "sums.jar".to_owned(),
-                sha256: hex::encode(Sha256::digest(&content)),
-                size_bytes: content.len() as u64,
-                content,
-            }),
+            code: Some(jar.clone()),
             kind: v1::program::Kind::Jar.into(),
             main_class: "Sums".to_owned(),
             arguments: vec!["100".to_owned()],
@@ -85,7 +88,13 @@ impl Cluster {
             ..Default::default()
         };
         let planned = self.task_manager.client.clone().plan_program(request).await;
-        planned.unwrap().into_inner().graph.unwrap()
+        let mut graph = planned.unwrap().into_inner().graph.unwrap();
+        let jars = &mut graph.hosted.as_mut().unwrap().jars;
+        *jars
+            .iter_mut()
+            .find(|listed| listed.sha256 == jar.sha256)
+            .unwrap() = jar.clone();
+        graph
     }
 
     /// Repeats the command, and waits until one subtask of each vertex has read its input.
@@ -137,10 +146,21 @@ impl Cluster {
         triggering.await.map_err(|status| status.code())
     }
 
+    /// A subtask can reach the end of its input before the others have started.
+    async fn trigger_when_started(&self, attempt: u64, checkpoint: u64) {
+        for _ in 0..600 {
+            match self.trigger(attempt, checkpoint).await {
+                Err(Code::NotFound) => tokio::time::sleep(Duration::from_millis(50)).await,
+                result => return result.unwrap(),
+            }
+        }
+        panic!("attempt {attempt} has not started");
+    }
+
     /// Repeats each command.
     async fn checkpoint(&self, attempt: u64, checkpoint: u64, subtasks: usize) {
         for _ in 0..2 {
-            self.trigger(attempt, checkpoint).await.unwrap();
+            self.trigger_when_started(attempt, checkpoint).await;
         }
         let acknowledged = self
             .master
@@ -175,7 +195,7 @@ impl Cluster {
         // An aborted checkpoint does not hold up the next one.
         self.deploy(graph, 1).await;
         self.wait_for_attempts(&[1]).await;
-        self.trigger(1, 1).await.unwrap();
+        self.trigger_when_started(1, 1).await;
         let acknowledged = self.master.manifest(1, subtasks, SnapshotKind::Checkpoint);
         acknowledged.await;
         task_manager.notify(fence(1, 1), 1, false).await.unwrap();

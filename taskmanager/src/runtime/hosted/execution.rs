@@ -50,7 +50,6 @@ impl Execution for JvmExecution {
     }
 
     async fn trigger(&self, mut barrier: Barrier) -> Result<(), CommandError> {
-        self.slots.require_started()?;
         // Hosted subtasks need aligned checkpoints.
         barrier.overtakes_from_ms = None;
         self.java.trigger(&barrier)?;
