@@ -52,15 +52,15 @@ fn a_running_job_accepts_maintenance_and_fails_if_rows_come_or_go() {
         &site,
         &[
             "CREATE TABLE attached (LIKE t); ALTER TABLE attached REPLICA IDENTITY FULL;
-             ALTER TABLE t ATTACH PARTITION attached FOR VALUES FROM (40) TO (50); INSERT INTO t VALUES (41, 2)",
+             ALTER TABLE t ATTACH PARTITION attached FOR VALUES FROM (40) TO (50)",
             "VACUUM FULL low",
             "DELETE FROM added",
             "TRUNCATE unused",
             "ALTER TABLE high RENAME TO upper",
         ],
     );
-    site.wait_for("total", "32");
-    site.execute("INSERT INTO t VALUES (21, 1)");
+    site.wait_for("total", "30");
+    site.execute("INSERT INTO t VALUES (21, 1), (41, 2)");
     site.wait_for("total", "33");
     while_stopped(&site, &["INSERT INTO t VALUES (22, 1)"]);
     site.wait_for("total", "34");
@@ -130,8 +130,8 @@ fn a_restore_notices_what_leaves_little_trace_in_the_catalog() {
         (
             &["CREATE TABLE emptied (LIKE t); ALTER TABLE emptied REPLICA IDENTITY FULL; INSERT INTO emptied VALUES (71, 1)",
               "ALTER TABLE t ATTACH PARTITION emptied FOR VALUES FROM (70) TO (80)",
-              "DELETE FROM emptied"],
-            "public.emptied was attached with rows",
+              "DELETE FROM emptied", "VACUUM emptied"],
+            "public.emptied was",
         ),
         (
             &["CREATE TABLE updated (LIKE t); ALTER TABLE updated REPLICA IDENTITY FULL; INSERT INTO updated VALUES (81, 1);

@@ -55,8 +55,8 @@ record Inventory(List<Captured> tables, String transaction) {
    * @param attachment the server's major version, then the transactions that have attached it;
    *     empty if it is new
    * @param file its relfilenode; empty if it is known to have lost rows
-   * @param rewrites when the file was replaced while it was not known to have rows. The log may
-   *     still show that it had.
+   * @param rewrites when it was attached, or its file was replaced, while it was not known to have
+   *     rows. The log may still show that it had.
    */
   record Partition(
       String name, String attachment, String file, boolean hadRows, List<Period> rewrites) {

@@ -6,7 +6,6 @@ import java.util.HashMap;
 import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
-import java.util.Optional;
 import java.util.Set;
 import weir.host.cdc.Inventory.Captured;
 import weir.host.cdc.Inventory.Partition;
@@ -36,20 +35,17 @@ final class Partitions {
       """;
 
   /**
-   * The recent commands that have attached a partition or an ancestor. If the same transaction has
-   * created the partition, also that command: a system column is as old as the table. Unlike ATTACH
-   * PARTITION, PARTITION OF leaves the columns as they were created.
+   * Whether ATTACH PARTITION has recently added a partition or an ancestor. Unlike that command,
+   * PARTITION OF leaves the columns as they were created. A system column is as old as its table.
    */
-  private static final String ATTACHMENTS =
+  private static final String IS_ATTACHED =
       """
-      SELECT i.xmin, i.cmin, CASE WHEN i.xmin = created.xmin THEN created.cmin END,
-        EXISTS (SELECT FROM pg_attribute a JOIN pg_attribute own USING (attrelid)
-          WHERE attrelid = inhrelid AND own.attnum = -1 AND own.xmin = i.xmin AND a.attnum > 0
-            AND NOT a.attisdropped AND a.xmin = i.xmin AND a.cmin::text::bigint < i.cmin::text::bigint)::text
-      FROM pg_inherits i, pg_attribute created
-      WHERE created.attrelid = ?::oid AND created.attnum = -1
-        AND inhrelid IN (SELECT relid FROM pg_partition_ancestors(created.attrelid))
+      SELECT 1 FROM pg_inherits i
+      WHERE inhrelid IN (SELECT relid FROM pg_partition_ancestors(?::oid))
         AND age(i.xmin) BETWEEN 0 AND age(?::xid)
+        AND NOT EXISTS (SELECT FROM pg_attribute a JOIN pg_attribute own USING (attrelid)
+          WHERE attrelid = inhrelid AND own.attnum = -1 AND own.xmin = i.xmin AND a.attnum > 0
+            AND NOT a.attisdropped AND a.xmin = i.xmin AND a.cmin::text::bigint < i.cmin::text::bigint)
       """;
 
   /** A new file also sets relfrozenxid. */
@@ -59,17 +55,6 @@ final class Partitions {
       WHERE oid = ?::oid AND relfilenode <> oid
         AND age(c.xmin) BETWEEN 0 AND since AND age(relfrozenxid) <= since
       """;
-
-  private static final String IS_OLDER = "age(writer) NOT BETWEEN 0 AND age(?::xid)";
-
-  /**
-   * Takes the commands that attached and created the table, and their transaction. A subtransaction
-   * has another ID, but shares the numbering of commands with its parent.
-   */
-  private static final String IS_AFTER_ATTACHMENT =
-      "command > ?::bigint OR command <= ?::bigint AND NOT writer = ?::xid";
-
-  private static final String IS_FIRST_WRITTEN = "ctid = '(0,1)'";
 
   private final Catalog catalog;
   private final Captured parent;
@@ -101,7 +86,9 @@ final class Partitions {
       Partition now = entry.getValue();
       boolean isRewritten = !catalog.values(IS_REWRITTEN, since, entry.getKey()).isEmpty();
       String file = isRewritten ? entry.getKey() : now.file();
-      earlier.put(entry.getKey(), new Partition(now.name(), "", file, true, List.of()));
+      // Only a partition that has kept its file can be seen to have been empty.
+      boolean hadRows = isRewritten || now.hadRows();
+      earlier.put(entry.getKey(), new Partition(now.name(), "", file, hadRows, List.of()));
     }
     return earlier;
   }
@@ -118,20 +105,25 @@ final class Partitions {
       String oid = entry.getKey();
       Partition now = entry.getValue();
       Partition before = earlier.getOrDefault(oid, Partition.created(now.name(), oid));
-      if (before.attachment().isEmpty()) {
-        if (mayHaveBeenAttachedWithRows(oid, now)) {
-          throw refusal(now, "attached with rows, or written before it could be seen empty");
-        }
-      } else if (now.isAttachedSince(before)) {
-        throw refusal(now, "detached and attached again");
-      }
       Set<Period> rewrites = new LinkedHashSet<>(before.rewrites());
       rewrites.addAll(now.rewrites());
+      if (!before.attachment().isEmpty()) {
+        if (now.isAttachedSince(before)) {
+          throw refusal(now, "detached and attached again");
+        }
+      } else if (!catalog.values(IS_ATTACHED, oid, since).isEmpty()) {
+        // Neither transaction IDs nor command numbers prove that a row has followed the attachment.
+        if (now.hadRows() || before.hadRows()) {
+          throw refusal(now, "attached with rows, or written before it could be seen empty");
+        }
+        // VACUUM may have removed the pages of deleted rows.
+        rewrites.add(untilNow());
+      }
       if (!before.file().equals(now.file())) {
         if (!before.hadRows()) {
           rewrites.add(untilNow());
         } else if (before.file().isEmpty() || !hasKeptRows(oid)) {
-          throw refusal(now, "truncated or rewritten");
+          throw refusal(now, "truncated or rewritten, or emptied after its attachment");
         }
       }
       compared.put(oid, now.withRewrites(limit(List.copyOf(rewrites))));
@@ -161,45 +153,12 @@ final class Partitions {
    * ALTER TABLE cannot be told from a truncation and new rows.
    */
   private boolean hasKeptRows(String oid) throws SQLException {
-    return isReadable() && hasRow(oid, "true", IS_OLDER, since);
-  }
-
-  private boolean mayHaveBeenAttachedWithRows(String oid, Partition partition) throws SQLException {
-    if (!partition.hadRows()) {
+    if (catalog
+        .values("SELECT 1 WHERE has_table_privilege(?::oid, 'SELECT')", parent.oid())
+        .isEmpty()) {
       return false;
     }
-    for (List<String> row : catalog.rows(ATTACHMENTS, oid, since)) {
-      boolean isCreatedAsPartition = row.get(3).equals("true");
-      if (!isCreatedAsPartition
-          && !wasEmpty(oid, row.get(0), row.get(1), Optional.ofNullable(row.get(2)))) {
-        return true;
-      }
-    }
-    return false;
-  }
-
-  /**
-   * Needs a table that no other session could see before it was attached: transaction IDs do not
-   * show whether another session's rows preceded the command.
-   */
-  private boolean wasEmpty(
-      String oid, String transaction, String attachment, Optional<String> creation)
-      throws SQLException {
-    return creation.isPresent()
-        && isReadable()
-        && hasRow(
-            oid, IS_FIRST_WRITTEN, IS_AFTER_ATTACHMENT, attachment, creation.get(), transaction);
-  }
-
-  private boolean isReadable() throws SQLException {
-    return !catalog
-        .values("SELECT 1 WHERE has_table_privilege(?::oid, 'SELECT')", parent.oid())
-        .isEmpty();
-  }
-
-  /** Reads through the parent, because its privileges do not extend to the partition. */
-  private boolean hasRow(String oid, String sampled, String condition, String... parameters)
-      throws SQLException {
+    // Reads through the parent, because its privileges do not extend to the partition.
     List<String> names =
         catalog
             .rows(
@@ -209,14 +168,11 @@ final class Partitions {
             .get(0);
     String query =
         """
-        SELECT 1 FROM (
-          SELECT xmin AS writer, cmin::text::bigint AS command FROM %s
-          WHERE tableoid = %d AND %s AND %s LIMIT %d
-        ) sample WHERE %s LIMIT 1
+        SELECT 1 FROM (SELECT xmin AS writer FROM %s WHERE tableoid = %d AND %s LIMIT %d) sample
+        WHERE age(writer) NOT BETWEEN 0 AND age(?::xid) LIMIT 1
         """
-            .formatted(
-                names.get(0), Long.parseLong(oid), names.get(1), sampled, SAMPLE_ROWS, condition);
-    return !catalog.values(query, parameters).isEmpty();
+            .formatted(names.get(0), Long.parseLong(oid), names.get(1), SAMPLE_ROWS);
+    return !catalog.values(query, since).isEmpty();
   }
 
   private static CdcException refusal(Partition partition, String how) {
