@@ -148,7 +148,8 @@ impl HealthTracker {
 /// The health of an application that has no active job.
 pub fn without_job(application: &str, state: &v1::ApplicationState) -> ApplicationHealth {
     let start = format!("`weir app start {application}`");
-    if let Some(uncertain) = uncertain_checkpoint(state).filter(|_| state.queue.is_empty()) {
+    let is_waiting = state.queue.is_empty() && state.ending() != Ending::Failed;
+    if let Some(uncertain) = uncertain_checkpoint(state).filter(|_| is_waiting) {
         return health(
             Condition::NotRunning,
             "the recovery could not tell whether the last checkpoint has completed",

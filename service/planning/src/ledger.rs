@@ -1,6 +1,8 @@
 //! Reads an application's ledger, and checks a deletion against it.
 
-use weir_application::reconcile::{RecordExt as _, VersionExt as _};
+use weir_application::reconcile::{
+    RecordExt as _, VersionExt as _, choice_of_state, uncertain_checkpoint,
+};
 use weir_common::problem::{Action, ErrorCode, Problem};
 use weir_edits::ledger::{History, Operation};
 use weir_proto::v1;
@@ -84,8 +86,20 @@ pub async fn check_deletion(
     request: &v1::DeleteApplicationRequest,
 ) -> Result<()> {
     let state = record.state();
+    let is_guarded = !request.discard_uncommitted_output && state.taken_by.is_empty();
+    if let Some(uncertain) = uncertain_checkpoint(state).filter(|_| is_guarded) {
+        let choice = choice_of_state(uncertain, state.resume.as_ref());
+        let message = format!(
+            "application '{}' may have uncommitted output, so nothing was deleted; first {choice}, or pass --discard-uncommitted-output",
+            record.name
+        );
+        return Err(Error::Rejected(Problem::new(
+            ErrorCode::WrongStatus,
+            message,
+        )));
+    }
     // Another cluster, or a job that starts from the kept snapshot, can still commit it.
-    if request.discard_uncommitted_output || request.keep_snapshots || !state.taken_by.is_empty() {
+    if !is_guarded || request.keep_snapshots {
         return Ok(());
     }
     let mut history = History::empty(context.connectors);

@@ -9,6 +9,7 @@ use weir_proto::v1::operation_progress::Step;
 use weir_proto::v1::restore::Kind as RestoreKind;
 
 use super::draft::shortened;
+use super::uncertain::settle_uncertainty;
 use super::world::Pass;
 use super::world::failure;
 use super::{Effect, Outcome, REPAIR_GRAPH_VERSION, record};
@@ -170,6 +171,7 @@ impl Pass<'_> {
         state.job_active = true;
         state.set_ending(Ending::Unspecified);
         state.error.clear();
+        settle_uncertainty(state, point.as_ref());
         state.pending_restore = None;
         if state.resume.is_none() && !progress.on_probation {
             state.resume.clone_from(&point);
