@@ -48,6 +48,7 @@ fn after_an_uncertain_recovery_a_start_must_name_its_state() {
     let mut world = World::running(0);
     world.run_until(|world| world.outside.committed > 0);
     world.recover(false);
+    world.run_until(|world| !world.state().job_active);
     let uncertain = "s3://bucket/chk-99";
     let state = world.record.as_mut().unwrap().state.as_mut().unwrap();
     set_uncertain_checkpoint(state, uncertain);
@@ -67,8 +68,12 @@ fn after_an_uncertain_recovery_a_start_must_name_its_state() {
             "{refusal}"
         );
     }
-    world.complete(start(Kind::Savepoint, &known));
-    assert!(world.state().job_active && world.state().pending_restore.is_none());
+
+    // The choice holds before the job runs, because a stop could follow.
+    world.request(start(Kind::None, "")).unwrap();
+    world.run_until(|world| world.state().job_active);
+    assert_eq!(world.state().pending_restore, None);
+    assert_eq!(world.state().resume, None);
 }
 
 #[test]
