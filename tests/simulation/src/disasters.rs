@@ -46,7 +46,7 @@ fn lose_log(what: &str) {
         .for_each(|choice| choice.is_withdrawn = false);
 }
 
-async fn erase(hosts: &[Host]) {
+pub async fn erase(hosts: &[Host]) {
     switch(hosts, Power::Off).await;
     world().disks.retain(|host, _| !hosts.contains(host));
     switch(hosts, Power::On).await;

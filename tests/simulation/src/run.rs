@@ -10,7 +10,7 @@ use rand::{SeedableRng as _, random_bool, random_range};
 use weir_common::clock::Clock;
 
 use crate::site::Site;
-use crate::user::User;
+use crate::user::{User, restart};
 use crate::world::{Power, eventually, pause, world};
 use crate::{backups, batch, bucket, disasters, faults, import, network, quiet, snapshots};
 
@@ -102,6 +102,7 @@ async fn scenario(seed: u64) -> Result<()> {
             _ => import::interrupted().await,
         },
         23 if seed % 100 == 23 => quiet::on_slow_links().await,
+        23 => restart::lose_cluster_during_start().await,
         _ => random_faults().await,
     }
 }

@@ -74,7 +74,7 @@ fn a_recovery_from_an_older_backup_repeats_nothing() {
 }
 
 fn the_fixed_scenarios_hold() {
-    for seed in ["22", "23", "72", "122", "172", "222", "422"] {
+    for seed in ["22", "23", "72", "73", "122", "172", "222", "422"] {
         simulate(&["search", seed, "1"]);
     }
 }

@@ -207,7 +207,7 @@ impl Pass<'_> {
         }
         let runs = self.job_state() == v1::JobState::Running && !progress.on_probation;
         if runs || self.job_has_checkpoint() {
-            self.keep_start_point(progress);
+            keep_start_point(&mut self.draft.state, progress);
             return self.has_started(progress);
         }
         match progress.on_probation {
@@ -236,7 +236,7 @@ impl Pass<'_> {
 
     fn watch_start(&mut self, progress: &mut v1::OperationProgress) {
         if let Some(successor) = self.gives_way_to(progress) {
-            self.keep_start_point(progress);
+            keep_start_point(&mut self.draft.state, progress);
             return self.supersede(progress, successor);
         }
         let cause = match self.job() {
@@ -251,25 +251,9 @@ impl Pass<'_> {
             "version {version} has not started: {cause}; it keeps trying until you {remedy}"
         ));
         let error = error.marking(Action::CorrectOrStop.worded(remedy));
-        self.keep_start_point(progress);
+        keep_start_point(&mut self.draft.state, progress);
         self.draft.add_error(progress.operation_id, &error);
         self.finish_after_snapshot(progress);
-    }
-
-    /// The job stays, so the state that it replaces is no longer the latest.
-    fn keep_start_point(&mut self, progress: &mut v1::OperationProgress) {
-        progress.replaced_plan = None;
-        let state = &mut self.draft.state;
-        let before = std::mem::replace(&mut state.resume, state.started_from.clone());
-        let chosen = state.started_from.as_ref().map(|point| &point.path);
-        // The state that a start names belongs to no version, so a rollback keeps it.
-        let is_final = progress.kind() == Kind::Start
-            && !progress.restore.as_ref().is_none_or(record::is_latest);
-        let own = state
-            .replaced
-            .take()
-            .or(before.filter(|point| point.version != 0));
-        state.replaced = own.filter(|point| !is_final && Some(&point.path) != chosen);
     }
 
     fn has_started(&mut self, progress: &mut v1::OperationProgress) {
@@ -329,6 +313,24 @@ impl Pass<'_> {
         let description = format!("rolling back to version {}", fallback.version);
         self.enter(progress, Step::Launch, &description);
     }
+}
+
+/// The job stays, so the state that it replaces is no longer the latest.
+pub(super) fn keep_start_point(
+    state: &mut v1::ApplicationState,
+    progress: &mut v1::OperationProgress,
+) {
+    progress.replaced_plan = None;
+    let before = std::mem::replace(&mut state.resume, state.started_from.clone());
+    let chosen = state.started_from.as_ref().map(|point| &point.path);
+    // The state that a start names belongs to no version, so a rollback keeps it.
+    let is_final =
+        progress.kind() == Kind::Start && !progress.restore.as_ref().is_none_or(record::is_latest);
+    let own = state
+        .replaced
+        .take()
+        .or(before.filter(|point| point.version != 0));
+    state.replaced = own.filter(|point| !is_final && Some(&point.path) != chosen);
 }
 
 /// For a version that has already run from the latest state, with whatever permission it needed.

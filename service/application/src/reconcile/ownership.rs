@@ -4,8 +4,10 @@ use weir_proto::v1;
 use weir_proto::v1::application_operation::Kind;
 use weir_proto::v1::application_state::Ending;
 use weir_proto::v1::operation_progress::Step;
+use weir_proto::v1::restore::Kind as RestoreKind;
 
 use super::draft::Draft;
+use super::launch::keep_start_point;
 use super::record::changes_job;
 use super::world::Pass;
 use super::{Decision, Effect, RecordExt as _, Refusal, layout, remainder};
@@ -83,6 +85,7 @@ pub fn recovered(
         draft.state.set_desired_state(v1::DesiredState::Stopped);
     } else if draft.state.job_active && draft.state.desired_state() == v1::DesiredState::Running {
         let state = &mut draft.state;
+        repeat_launch(state);
         let running = v1::Fallback {
             without_profile: false,
             version: state.version,
@@ -124,6 +127,24 @@ pub fn recovered(
         operations: draft.operations,
         ..record.clone()
     }
+}
+
+/// A job that was starting and cannot be rolled back starts again: from its own checkpoint, or else from the state that its
+/// operation has chosen. `resume` still names the state that the operation replaces.
+fn repeat_launch(state: &mut v1::ApplicationState) {
+    let first = state.queue.first();
+    let starting = first.filter(|first| first.step() == Step::Await && first.fallback.is_none());
+    let Some(mut progress) = starting.cloned() else {
+        return;
+    };
+    keep_start_point(state, &mut progress);
+    progress.restore = Some(v1::Restore {
+        kind: RestoreKind::Latest.into(),
+        ..Default::default()
+    });
+    progress.restarts_job = true;
+    progress.set_step(Step::Launch);
+    state.queue[0] = progress;
 }
 
 /// Makes the locations in a backup relative to the storage in which its directory was found.

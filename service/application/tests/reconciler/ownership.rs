@@ -44,6 +44,44 @@ fn a_recovery_resumes_what_was_running_with_exact_output() {
     }
 }
 
+#[test]
+fn a_recovery_keeps_the_state_that_a_start_has_chosen() {
+    for (chosen, is_start) in [
+        (restore(Kind::None, ""), false),
+        (restore(Kind::None, ""), true),
+        (restore(Kind::Snapshot, "old"), false),
+        (restore(Kind::Snapshot, "old"), true),
+    ] {
+        for ticks in 0..40 {
+            let mut world = World::running(ticks);
+            world.complete(take("old"));
+            let before = world.outside.committed;
+            world.run_until(|world| world.outside.committed > before);
+            world.complete(Command::Stop { force: true });
+            let replaced = world.state().resume.clone().unwrap().path;
+            let command = if is_start {
+                Command::Start(chosen.clone())
+            } else {
+                let mut deployment = deploy(Code::Good, |_| ());
+                deployment.restore = chosen.clone();
+                Command::Deploy(deployment.into())
+            };
+            let id = world.request(command).unwrap().unwrap();
+            (0..ticks).for_each(|_| world.tick());
+            world.recover(true);
+            world.run_until(|world| world.state().queue.is_empty());
+
+            let context = format!("{chosen:?} after {ticks} ticks");
+            assert_eq!(world.record().operation(id).unwrap().error, "", "{context}");
+            assert!(world.state().job_active, "{context}");
+            for job in &world.jobs {
+                assert_ne!(job.record.from_savepoint, replaced, "{context}");
+            }
+            world.assert_consistent();
+        }
+    }
+}
+
 const UNCERTAIN: &str = "/bucket/chk-99";
 
 fn recover_uncertain(world: &mut World) {

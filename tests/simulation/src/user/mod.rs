@@ -2,6 +2,7 @@
 
 mod progress;
 mod requests;
+pub mod restart;
 
 use std::collections::{BTreeMap, BTreeSet};
 
