@@ -80,6 +80,7 @@ const FIELDS: &[(&str, Impact, &str)] = &[
     ("WindowAssign", UNKNOWN, "time_zone"),
     ("AggregateCall", Operational, "name"),
     ("AggregateCall", COMPARED, "function arguments distinct filter python"),
+    ("AggregateCall", INTERNAL, "unique_keys"),
     ("WindowAggregate", COMPARED, "window key_columns aggregates window_properties window_start_column window_end_column firing"),
     ("WindowAggregate", UNKNOWN, "time_zone"),
     ("WindowAggregate", INTERNAL, "phase input_retracts"),

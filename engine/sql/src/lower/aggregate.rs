@@ -163,6 +163,7 @@ fn calls(aggregates: &[Aggregate], out: &[Column]) -> Vec<v1::AggregateCall> {
                 .as_ref()
                 .filter(|_| call.function == agg::PYTHON)
                 .map(|python| python.function.clone()),
+            ..Default::default()
         })
         .collect()
 }

@@ -173,7 +173,7 @@ pub(super) fn encoded_calls(over: &Over, out: &[Column]) -> Vec<v1::OverCall> {
                 distinct: call.call.distinct,
                 filter: call.call.filter.map(encode::index),
                 name: column.name.clone(),
-                python: None,
+                ..Default::default()
             }),
             offset: call.offset,
         })
