@@ -8,7 +8,7 @@ use arrow_avro::reader::{Decoder as RecordDecoder, ReaderBuilder};
 use arrow_avro::schema::{AvroSchema, Fingerprint, FingerprintAlgorithm, SchemaStore};
 use serde_json::json;
 
-use super::super::conform::{self, Purpose};
+use super::super::conform::{self, Purpose, Rules};
 use super::super::{DecodeError, Decoded, Decoder, decoded};
 use super::binary::put_long;
 use super::prune::{Step, prune};
@@ -26,6 +26,7 @@ pub(crate) struct AvroDecoder {
     step: Step,
     /// Whether the real writer's schema is unknown, and may have more fields at its end than `writer`.
     is_assumed: bool,
+    rules: Rules,
     /// The Avro schema of `pending`.
     pruned: String,
     batches: RecordDecoder,
@@ -50,6 +51,7 @@ impl AvroDecoder {
             writer,
             step,
             is_assumed: false,
+            rules: Purpose::ReadAvro.into(),
             batches,
             has_unions,
             pruned,
@@ -63,6 +65,12 @@ impl AvroDecoder {
             is_assumed: true,
             ..self
         }
+    }
+
+    /// See [`Rules::is_lossless`].
+    pub(crate) fn with_lossless(mut self, is_lossless: bool) -> Self {
+        self.rules.is_lossless = is_lossless;
+        self
     }
 
     /// Takes one record from the start of `input` for the next [`Self::flush`]. After an error, nothing of it is kept.
@@ -97,7 +105,7 @@ impl AvroDecoder {
             self.batches = build(&self.pruned)?;
         }
         let rows = rows.map_err(|reason| format!("invalid Avro record: {reason}"))?;
-        conform::batch(&rows, &self.schema, Purpose::ReadAvro).map_err(|misfit| misfit.to_string())
+        conform::batch(&rows, &self.schema, self.rules).map_err(|misfit| misfit.to_string())
     }
 
     /// The columns of some records. After an error it can be used again.

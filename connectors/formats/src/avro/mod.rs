@@ -53,6 +53,8 @@ pub(crate) struct AvroOptions {
     pub(crate) mapping: TimestampMapping,
     /// Of the blocks of a file.
     pub(crate) codec: Option<CompressionCodec>,
+    /// For files, whose schema can differ from the table's.
+    pub(crate) is_lossless: bool,
 }
 
 impl AvroOptions {
@@ -79,6 +81,7 @@ impl AvroOptions {
         };
         Ok(Self {
             codec,
+            is_lossless: options.boolean(&format!("{prefix}lossless"))? == Some(true),
             mapping: TimestampMapping::read(options, prefix)?,
         })
     }
@@ -87,6 +90,7 @@ impl AvroOptions {
     pub(super) fn plain(mapping: TimestampMapping) -> Self {
         Self {
             codec: None,
+            is_lossless: false,
             mapping,
         }
     }

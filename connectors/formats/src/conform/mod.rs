@@ -34,6 +34,23 @@ pub enum Purpose {
     Write,
 }
 
+/// How columns are converted.
+#[derive(Debug, Clone, Copy)]
+pub struct Rules {
+    pub purpose: Purpose,
+    /// The option `lossless`: no fraction of a second is cut off, and no integer is rounded.
+    pub is_lossless: bool,
+}
+
+impl From<Purpose> for Rules {
+    fn from(purpose: Purpose) -> Self {
+        Self {
+            purpose,
+            is_lossless: false,
+        }
+    }
+}
+
 /// Why a column cannot be converted. Never holds a value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Misfit {
@@ -98,9 +115,11 @@ fn name_of(data_type: &DataType) -> String {
 pub fn batch(
     rows: &RecordBatch,
     wanted: &SchemaRef,
-    purpose: Purpose,
+    rules: impl Into<Rules>,
 ) -> Result<RecordBatch, Misfit> {
-    let columns = purpose.members(&StructArray::from(rows.clone()), wanted.fields())?;
+    let columns = rules
+        .into()
+        .members(&StructArray::from(rows.clone()), wanted.fields())?;
     let options = RecordBatchOptions::new().with_row_count(Some(rows.num_rows()));
     let wanted = Arc::clone(wanted);
     Ok(RecordBatch::try_new_with_options(
@@ -110,15 +129,15 @@ pub fn batch(
 
 /// The values with the type of `wanted`.
 pub fn column(array: &ArrayRef, wanted: &Field, purpose: Purpose) -> Result<ArrayRef, Misfit> {
-    purpose.values(array, wanted)
+    Rules::from(purpose).values(array, wanted)
 }
 
-impl Purpose {
+impl Rules {
     fn members(self, rows: &StructArray, wanted: &Fields) -> Result<Vec<ArrayRef>, Misfit> {
         let names = rows.column_names();
         let member = |index: usize, field: &FieldRef| {
-            let (found, parent) = match self {
-                Self::Write => (Some(index), None),
+            let (found, parent) = match self.purpose {
+                Purpose::Write => (Some(index), None),
                 _ => (find(&names, field.name(), wanted)?, rows.nulls()),
             };
             match found.and_then(|index| rows.columns().get(index)) {
@@ -148,7 +167,7 @@ impl Purpose {
             }
             None => self.values(array, wanted)?,
         };
-        let is_checked = self != Self::Write && !wanted.is_nullable();
+        let is_checked = self.purpose != Purpose::Write && !wanted.is_nullable();
         if is_checked && converted.null_count() > parent.map_or(0, NullBuffer::null_count) {
             return Err(Misfit::new("NULL for a NOT NULL column"));
         }
@@ -158,7 +177,7 @@ impl Purpose {
     fn values(self, array: &ArrayRef, wanted: &Field) -> Result<ArrayRef, Misfit> {
         let (from, to) = (array.data_type(), wanted.data_type());
         // Nested values that are read may still have duplicate map keys.
-        if from == to && (self == Self::Write || !to.is_nested()) {
+        if from == to && (self.purpose == Purpose::Write || !to.is_nested()) {
             return Ok(Arc::clone(array));
         }
         if array.logical_null_count() == array.len() {
@@ -184,7 +203,7 @@ impl Purpose {
     fn row(self, rows: &StructArray, wanted: &Fields) -> Result<ArrayRef, Misfit> {
         let names = rows.column_names();
         let is_missing = |field: &FieldRef| find(&names, field.name(), wanted) == Ok(None);
-        if self == Self::ReadParquet && wanted.iter().all(is_missing) {
+        if self.purpose == Purpose::ReadParquet && wanted.iter().all(is_missing) {
             let declared: Vec<&str> = wanted.iter().map(|field| field.name().as_str()).collect();
             return Err(Misfit::new(format!(
                 "the file has none of the declared fields ({}); fields are matched by name, and \
@@ -214,8 +233,8 @@ impl Purpose {
         let pairs = StructArray::try_new(fields.clone(), columns.collect::<Result<_, _>>()?, None)?;
         let (offsets, nulls) = (maps.offsets().clone(), maps.nulls().cloned());
         let maps = MapArray::try_new(Arc::clone(entries), offsets, pairs, nulls, false)?;
-        Ok(Arc::new(match self {
-            Self::Write => maps,
+        Ok(Arc::new(match self.purpose {
+            Purpose::Write => maps,
             _ => without_duplicate_keys(maps)?,
         }))
     }

@@ -1,5 +1,5 @@
 //! Conversions between scalar types. Each value is either preserved or an error, except that fractions of a second are cut off at the
-//! target's unit, as in the text formats.
+//! target's unit, as in the text formats, unless the rules are lossless.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use arrow::compute::{can_cast_types, cast};
 use arrow::datatypes::{DataType, Date32Type, Field, Float64Type, Int64Type, TimeUnit};
 use arrow::error::ArrowError;
 
-use super::{Misfit, Purpose, name_of, type_name};
+use super::{Misfit, Purpose, Rules, name_of, type_name};
 use crate::parse;
 
 pub(super) enum Failure {
@@ -18,6 +18,8 @@ pub(super) enum Failure {
     Unit,
     /// A value does not convert without loss.
     Value,
+    /// A time has more fractional digits than the unit.
+    Fraction,
     /// A timestamp is outside the range of the unit.
     Range(TimeUnit),
     Arrow(ArrowError),
@@ -42,6 +44,10 @@ impl Failure {
                 "a value of type {from} cannot be converted to {to} without loss; declare the \
                  column as {from} and convert it with CAST"
             )),
+            Self::Fraction => Misfit::new(format!(
+                "a value of type {from} has more fractional digits than {to} holds; raise the \
+                 column's precision, or remove the format's option 'lossless' to cut them off"
+            )),
             Self::Range(unit) => Misfit::new(parse::out_of_range(&to, unit)),
             Self::Arrow(error) => Misfit::new(format!("cannot convert {from} to {to}: {error}")),
         }
@@ -50,7 +56,42 @@ impl Failure {
 
 type Converted = Result<ArrayRef, Failure>;
 
-pub(super) fn convert(array: &ArrayRef, to: &DataType, purpose: Purpose) -> Converted {
+pub(super) fn convert(array: &ArrayRef, to: &DataType, rules: Rules) -> Converted {
+    let converted = by_types(array, to, rules)?;
+    if rules.is_lossless && has_cut_fractions(array, to)? {
+        return Err(Failure::Fraction);
+    }
+    Ok(converted)
+}
+
+/// Whether a time or timestamp in `array` is finer than the unit of `to`.
+fn has_cut_fractions(array: &ArrayRef, to: &DataType) -> Result<bool, Failure> {
+    use DataType::{Time32, Time64, Timestamp, Utf8};
+    let (Timestamp(unit, _) | Time32(unit) | Time64(unit)) = to else {
+        return Ok(false);
+    };
+    match array.data_type() {
+        Timestamp(from, _) | Time32(from) | Time64(from) => {
+            let step = (per_second(*from) / per_second(*unit)).max(1);
+            let counts = cast(&count(array)?, &DataType::Int64)?;
+            let mut counts = counts.as_primitive::<Int64Type>().iter().flatten();
+            Ok(counts.any(|count| count % step != 0))
+        }
+        from if from.is_string() => {
+            let texts = cast(array, &Utf8)?;
+            let texts = texts.as_string::<i32>().iter().flatten();
+            let mut fractions = texts.filter_map(|text| Some(text.split_once('.')?.1));
+            Ok(fractions.any(|fraction| {
+                let digits = fraction.bytes().take_while(u8::is_ascii_digit);
+                let mut excess = digits.skip(per_second(*unit).ilog10() as usize);
+                excess.any(|digit| digit != b'0')
+            }))
+        }
+        _ => Ok(false),
+    }
+}
+
+fn by_types(array: &ArrayRef, to: &DataType, rules: Rules) -> Converted {
     use DataType::{Binary, Boolean, FixedSizeBinary, Utf8};
     let from = array.data_type();
     let is_number = |of: &DataType| of.is_numeric() || *of == Boolean;
@@ -62,15 +103,15 @@ pub(super) fn convert(array: &ArrayRef, to: &DataType, purpose: Purpose) -> Conv
             checked(&cast(array, &Binary)?, to)
         }
         (_, Utf8) => checked(array, to),
-        _ if is_number(from) && is_number(to) => number(array, to, purpose),
-        _ if from.is_temporal() && to.is_numeric() => convert(&count(array)?, to, purpose),
+        _ if is_number(from) && is_number(to) => number(array, to, rules),
+        _ if from.is_temporal() && to.is_numeric() => by_types(&count(array)?, to, rules),
         _ => temporal(array, to),
     }
 }
 
-fn number(array: &ArrayRef, to: &DataType, purpose: Purpose) -> Converted {
+fn number(array: &ArrayRef, to: &DataType, rules: Rules) -> Converted {
     let from = array.data_type();
-    let may_round = to.is_floating() && purpose == Purpose::ReadAvro;
+    let may_round = to.is_floating() && rules.purpose == Purpose::ReadAvro && !rules.is_lossless;
     match to {
         _ if from.is_integer() && (to.is_integer() || may_round) => checked(array, to),
         // A floating-point number stands for its shortest decimal text: 0.1 is not 0.1000000000000000055.

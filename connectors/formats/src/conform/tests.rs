@@ -10,7 +10,7 @@ use weir_dataflow::Batch;
 use weir_dataflow::testing::format_rows;
 use weir_dataflow::types::{LogicalField, LogicalType};
 
-use super::{Purpose, batch, find};
+use super::{Purpose, Rules, batch, find};
 
 const STRING: LogicalType = LogicalType::VarChar(u32::MAX);
 
@@ -184,4 +184,30 @@ fn an_exact_name_wins_over_one_in_another_case() {
     assert_eq!(find(&["id"], "ID", &columns(&["id", "ID"])), Ok(None));
     let ambiguous = find(&["ID", "id"], "Id", &columns(&["Id"])).unwrap_err();
     assert!(ambiguous.to_string().contains("both 'ID' and 'id'"));
+}
+
+#[test]
+fn lossless_rules_refuse_only_values_that_would_change() {
+    let time = |value| -> ArrayRef { Arc::new(Time64MicrosecondArray::from(vec![value])) };
+    let rules = Rules {
+        purpose: Purpose::ReadAvro,
+        is_lossless: true,
+    };
+    for (kept, changed, to) in [
+        (micros(-2_000), micros(-1_500), LogicalType::Timestamp(3)),
+        (time(2_000), time(2_001), LogicalType::Time(3)),
+        (
+            text("2026-01-01 10:00:00.123000"),
+            text("2026-01-01 10:00:00.1234"),
+            LogicalType::Timestamp(3),
+        ),
+        (long(1 << 53), long((1 << 53) + 1), LogicalType::Double),
+    ] {
+        let schema = Arc::new(Schema::new(vec![LogicalField::nullable(to).to_field("a")]));
+        let [kept, changed] =
+            [kept, changed].map(|column| RecordBatch::try_from_iter([("a", column)]).unwrap());
+        assert!(batch(&kept, &schema, rules).is_ok(), "{kept:?}");
+        assert!(batch(&changed, &schema, rules).is_err(), "{changed:?}");
+        assert!(batch(&changed, &schema, Purpose::ReadAvro).is_ok());
+    }
 }

@@ -34,7 +34,7 @@ impl AvroFiles {
         let asked = self.0.schema_of(read).map_err(|error| error.to_string())?;
         let (blocks, written) = Blocks::open(file).map_err(|error| error.to_string())?;
         let mut reader = Reader {
-            decoder: AvroDecoder::new(&written, &asked, read)?,
+            decoder: AvroDecoder::new(&written, &asked, read)?.with_lossless(self.0.is_lossless),
             blocks,
             block: Vec::new(),
             position: 0,

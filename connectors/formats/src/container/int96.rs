@@ -25,9 +25,29 @@ pub(super) fn in_column_units(
     metadata: ArrowReaderMetadata,
     read: &SchemaRef,
 ) -> std::result::Result<ArrowReaderMetadata, String> {
+    in_units(file, metadata, read, TimeUnit::Second)
+}
+
+/// Like [`in_column_units`], but keeps finer digits as far as the range of the values allows, so that their loss can be noticed.
+pub(super) fn in_finest_units(
+    file: &File,
+    metadata: ArrowReaderMetadata,
+    read: &SchemaRef,
+) -> std::result::Result<ArrowReaderMetadata, String> {
+    in_units(file, metadata.clone(), read, TimeUnit::Nanosecond)
+        .or_else(|_| in_units(file, metadata, read, TimeUnit::Microsecond))
+}
+
+fn in_units(
+    file: &File,
+    metadata: ArrowReaderMetadata,
+    read: &SchemaRef,
+    coarsest: TimeUnit,
+) -> std::result::Result<ArrowReaderMetadata, String> {
     let text = |error: ParquetError| error.to_string();
     let mut leaves = Leaves {
         schema: metadata.parquet_schema(),
+        coarsest,
         next: 0,
         in_nanoseconds: Vec::new(),
     };
@@ -49,6 +69,7 @@ pub(super) fn in_column_units(
 /// Walks a file's Arrow schema, whose scalar fields are in the order of the Parquet columns.
 struct Leaves<'a> {
     schema: &'a SchemaDescriptor,
+    coarsest: TimeUnit,
     next: usize,
     in_nanoseconds: Vec<usize>,
 }
@@ -108,7 +129,9 @@ impl Leaves<'_> {
         let is_int96 = column.is_some_and(|it| it.physical_type() == PhysicalType::INT96);
         let of = match wanted.filter(|_| is_int96) {
             None => return written.clone(),
-            Some(DataType::Timestamp(unit, _)) => DataType::Timestamp(*unit, None),
+            Some(DataType::Timestamp(unit, _)) => {
+                DataType::Timestamp(self.coarsest.max(*unit), None)
+            }
             Some(DataType::Date32) => DataType::Timestamp(TimeUnit::Microsecond, None),
             Some(_) => written.clone(),
         };

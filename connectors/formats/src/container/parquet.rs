@@ -17,7 +17,7 @@ use weir_dataflow::{Error, Result};
 
 use super::parquet_writer::ParquetWriter;
 use super::{Rows, int96, row_count, sql_timestamp};
-use crate::conform::{self, Purpose};
+use crate::conform::{self, Purpose, Rules};
 
 /// A row group is complete when it is that large. Hadoop's default is 128 MB.
 const BLOCK_BYTES: u64 = 32 << 20;
@@ -31,6 +31,7 @@ pub struct ParquetFiles {
     block_bytes: usize,
     batch_rows: usize,
     is_utc: Option<bool>,
+    rules: Rules,
     /// Of written timestamps, instead of each column's own.
     unit: Option<TimeUnit>,
 }
@@ -53,6 +54,10 @@ impl ParquetFiles {
             block_bytes: size(block.unwrap_or(BLOCK_BYTES)),
             batch_rows: batch.map_or(BATCH_ROWS, |rows| BATCH_ROWS.min(rows as usize)),
             is_utc: options.boolean(&key("utc-timezone"))?,
+            rules: Rules {
+                purpose: Purpose::ReadParquet,
+                is_lossless: options.boolean(&key("lossless"))? == Some(true),
+            },
             unit: unit.map(|unit| match unit {
                 "millis" => TimeUnit::Millisecond,
                 "micros" => TimeUnit::Microsecond,
@@ -71,7 +76,11 @@ impl ParquetFiles {
             ArrowReaderMetadata::load(&file, Default::default()).and_then(row_count::corrected);
         let metadata = metadata.map_err(|error| error.to_string())?;
         refuse_lzo(&metadata)?;
-        let metadata = int96::in_column_units(&file, metadata, read)?;
+        let metadata = if self.rules.is_lossless {
+            int96::in_finest_units(&file, metadata, read)?
+        } else {
+            int96::in_column_units(&file, metadata, read)?
+        };
         let schema = metadata.parquet_schema();
         let mask = ProjectionMask::roots(schema, roots(metadata.schema(), read)?);
         let is_from_flink = schema.name() == FLINK_SCHEMA;
@@ -81,7 +90,7 @@ impl ParquetFiles {
             .with_batch_size(self.batch_rows)
             .build()
             .map_err(|error| error.to_string())?;
-        let (read, is_utc) = (Arc::clone(read), self.is_utc);
+        let (read, is_utc, rules) = (Arc::clone(read), self.is_utc, self.rules);
         Ok(Box::new(rows.map(move |batch| {
             let batch = batch.and_then(|batch| match is_utc {
                 Some(false) => sql_timestamp::decode(&batch, &Local),
@@ -90,7 +99,7 @@ impl ParquetFiles {
                 _ => Ok(batch),
             });
             let batch = batch.map_err(|error| error.to_string())?;
-            conform::batch(&batch, &read, Purpose::ReadParquet).map_err(|it| it.to_string())
+            conform::batch(&batch, &read, rules).map_err(|it| it.to_string())
         })))
     }
 
