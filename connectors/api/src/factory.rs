@@ -120,6 +120,9 @@ pub trait SourceFactory {
     /// Changes the options so that reading leaves no trace in the external system, but gives the same rows.
     fn disable_side_effects(&self, _options: &mut Options) {}
 
+    /// Changes the options of a sink so that a replay gives all rows that it has committed, also if there are none yet.
+    fn select_written_rows(&self, _options: &mut Options) {}
+
     /// Whether readers follow [`SourceContext::replay`]. Secret references are not resolved in `spec`.
     fn replayable(&self, _spec: &v1::Source) -> Replayable {
         Replayable::No

@@ -143,6 +143,13 @@ impl ConnectorRegistry {
         factory.open(reader, spec, context)
     }
 
+    /// See [`SourceFactory::select_written_rows`].
+    pub fn select_written_rows(self, source: &mut v1::Source) {
+        if let Ok(factory) = self.source_of(source, "read what it has written") {
+            factory.select_written_rows(&mut source.options);
+        }
+    }
+
     /// See [`SourceFactory::disable_side_effects`].
     pub fn disable_side_effects(self, source: &mut v1::Source) {
         if let Ok(factory) = self.source_of(source, "disable its side effects") {

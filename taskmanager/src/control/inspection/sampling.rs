@@ -104,6 +104,64 @@ impl Read {
     }
 }
 
+/// A read of a table outside a job.
+pub struct Reading {
+    pub source: v1::Source,
+    /// From the oldest record to the present end, or to the positions in `limit`.
+    pub is_replayed: bool,
+    pub limit: Option<Vec<Bytes>>,
+    pub job_options: BTreeMap<String, String>,
+    pub problems: RowProblems,
+}
+
+/// Runs `poll` on a thread of its own. The reader unparks that thread when it has more.
+pub async fn with_reader<T: Send + 'static>(
+    resources: &Resources,
+    reading: Reading,
+    poll: impl FnOnce(&mut dyn SourceReader, &Parker) -> Result<T> + Send + 'static,
+) -> Result<T> {
+    let Reading {
+        source,
+        is_replayed,
+        limit,
+        job_options,
+        problems,
+    } = reading;
+    let parker = Parker::new();
+    let context = SourceContext {
+        info: operator(&source, problems),
+        schema: decode_schema(&source.read_schema)?,
+        restored: Vec::new(),
+        replay: is_replayed.then(|| v1::SourceReplay {
+            start: Start::Oldest.into(),
+            accepts_missing_input: true,
+            limit: limit.map(|items| v1::SourcePositions { items }),
+            ..Default::default()
+        }),
+        sinks: Vec::new(),
+        wait: Duration::ZERO,
+        buffer_bytes: SAMPLE_BYTES_MAX,
+        waker: SlotWaker::new(parker.unparker().clone()),
+        clock: Clock::System,
+        s3: resources.options.s3.clone(),
+        access: resources.options.job_access.clone(),
+        job_options: Arc::new(job_options),
+        runtime: Handle::current(),
+    };
+    let connectors = Arc::clone(&resources.options.connectors);
+    let permit = READS.acquire().await;
+    let thread = tokio::task::spawn_blocking(move || {
+        let _permit = permit;
+        let mut reader = connectors.open_source(&source, context)?;
+        let polled = poll(reader.as_mut(), &parker);
+        reader.close();
+        polled
+    });
+    thread
+        .await
+        .map_err(|error| Error::Internal(error.to_string()))?
+}
+
 /// With a `limit`, it reads exactly the records before those positions.
 async fn read(
     resources: &Resources,
@@ -121,54 +179,29 @@ async fn read(
         ),
     };
     let is_repetition = limit.is_some();
-    let parker = Parker::new();
     let dead_letters = if sample.must_decode {
         v1::DeadLetters::Unspecified
     } else {
         v1::DeadLetters::DroppedAndFailed
     };
     let problems = RowProblems::default().with_dead_letters(dead_letters);
-    let context = SourceContext {
-        info: operator(&source, problems.clone()),
-        schema: decode_schema(&source.read_schema)?,
-        restored: Vec::new(),
-        replay: sample.is_replayed.then(|| v1::SourceReplay {
-            start: Start::Oldest.into(),
-            accepts_missing_input: true,
-            limit: limit.map(|items| v1::SourcePositions { items }),
-            ..Default::default()
-        }),
-        sinks: Vec::new(),
-        wait: Duration::ZERO,
-        buffer_bytes: SAMPLE_BYTES_MAX,
-        waker: SlotWaker::new(parker.unparker().clone()),
-        clock: Clock::System,
-        s3: resources.options.s3.clone(),
-        access: resources.options.job_access.clone(),
-        job_options: Arc::new(graph.options.clone()),
-        runtime: Handle::current(),
+    let table = source.table.clone();
+    let reading = Reading {
+        source,
+        is_replayed: sample.is_replayed,
+        limit,
+        job_options: graph.options.clone(),
+        problems: problems.clone(),
     };
-    let (connectors, table) = (
-        Arc::clone(&resources.options.connectors),
-        source.table.clone(),
-    );
-    let permit = READS.acquire().await;
-    let thread = tokio::task::spawn_blocking(move || {
-        let _permit = permit;
-        let mut reader = connectors.open_source(&source, context)?;
-        let polled = poll(
-            reader.as_mut(),
-            (&parker, &problems),
+    let polled = with_reader(resources, reading, move |reader, parker| {
+        poll(
+            reader,
+            (parker, &problems),
             rows_max,
             Instant::now() + duration,
-        );
-        reader.close();
-        polled
+        )
     });
-    match thread
-        .await
-        .map_err(|error| Error::Internal(error.to_string()))?
-    {
+    match polled.await {
         Ok(read) if is_repetition && !read.is_complete => Err(SampleError::Unrepeated { table }),
         Ok(read) => Ok(read),
         Err(source @ Error::Data(_)) if sample.must_decode => {
