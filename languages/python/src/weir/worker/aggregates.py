@@ -1,7 +1,8 @@
 """Evaluates calls of aggregate functions (`engine/sql/src/bind/python/aggregate.rs`)."""
 
 import copy
-from collections.abc import Iterable
+from collections import deque
+from collections.abc import Callable, Iterable, Iterator
 from itertools import accumulate, islice, pairwise
 from typing import Any
 
@@ -12,9 +13,9 @@ from ..functions.definition import has_accumulator
 from ..functions.flink_functions import own_method
 from ..functions.sql_types import SqlType
 from .accumulators import Codec
-from .calls import Call, blame
+from .calls import Call, around_failures, blame
 from .columns import BINARIES, arrow_type, numbers, scatter
-from .failures import Failures
+from .failures import Failures, Raised
 from .from_python import is_flink_row
 from .process import Progress
 
@@ -45,18 +46,32 @@ class CollectedAggregate(_Aggregate):
     def _argument_types(self, planned: list[SqlType]) -> list[SqlType]:
         return list(planned[0].children[0].children[1:])
 
-    def scalar(self, batch: pa.RecordBatch) -> pa.Array:
+    def results(self, batch: pa.RecordBatch, failures: Failures) -> list[pa.Array]:
+        """The other aggregates have counted a row that raises, so its whole group becomes the dead letter."""
         with blame(self.name):
             [groups], count, mask = self.select(batch)
             if count == 0:
-                return pa.nulls(batch.num_rows, arrow_type(self._result))
+                return [pa.nulls(batch.num_rows, arrow_type(self._result))]
             sizes, members = numbers(groups.value_lengths().fill_null(0)), groups.flatten()
             if self.function.kind == "aggregate":
                 parts = (members.slice(start, _CONVERTED_ROWS) for start in range(0, len(members), _CONVERTED_ROWS))
                 rows = (row for part in parts for row in self.rows(part.flatten()[1:], len(part)))
-                return self.column([self._fold(islice(rows, size)) for size in sizes], mask)
-            column = pa.concat_arrays([self._of_series(members[start:end]) for start, end in pairwise(accumulate(sizes, initial=0))])
-            return column if mask is None else scatter(column, mask)
+                return [self.column_without_failures([self._of_rows(islice(rows, size)) for size in sizes], mask, failures)]
+            outcomes = [self._attempt(self._of_series, members[start:end]) for start, end in pairwise(accumulate(sizes, initial=0))]
+            columns = [outcome for outcome in outcomes if not isinstance(outcome, Raised)]
+            return [around_failures(pa.concat_arrays(columns or [pa.nulls(0, arrow_type(self._result))]), outcomes, mask, failures)]
+
+    def _attempt(self, compute: Callable[[Any], Any], group: Any) -> Any:
+        try:
+            return compute(group)
+        except Exception as error:
+            return self.raised(error)
+
+    def _of_rows(self, rows: Iterator[Iterable[Any]]) -> Any:
+        result = self._attempt(self._fold, rows)
+        # The rows after a failed one do not belong to the next group.
+        deque(rows, maxlen=0)
+        return result
 
     def _fold(self, rows: Iterable[Iterable[Any]]) -> Any:
         accumulator, add = self._create(), self.function.target.accumulate

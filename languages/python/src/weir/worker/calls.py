@@ -64,7 +64,7 @@ class Call:
         self.name: str = spec["name"]
         self.evaluate = entry_point(function.target)
         self.progress = progress
-        self.isolates_rows: bool = spec.get("dead_letters", False) and function.kind not in ("aggregate", "pandas_aggregate")
+        self.isolates_rows: bool = spec.get("dead_letters", False)
         self._columns: list[int] = [column for column, _ in spec["arguments"]]
         self._types = self._argument_types([sql_types.parse(text) for _, text in spec["arguments"]])
         self._condition: int | None = spec["condition"]
@@ -119,7 +119,7 @@ class Call:
         if not self.isolates_rows or Raised not in set(map(type, results)):
             return self.column(results, mask)
         column = self.column([result for result in results if not isinstance(result, Raised)], None)
-        return _around_failures(column, results, mask, failures)
+        return around_failures(column, results, mask, failures)
 
     def scalar(self, batch: pa.RecordBatch) -> pa.Array:
         """One result per row of `batch`."""
@@ -139,7 +139,7 @@ class Call:
             if self.function.kind != "scalar":
                 parts = self._bisect(columns, count, results) if count else []
                 column = pa.concat_arrays(parts) if parts else pa.nulls(0, arrow_type(self._result))
-                return _around_failures(column, results, mask, failures)
+                return around_failures(column, results, mask, failures)
             self.progress.watch(results)
             for arguments in self.rows(columns, count):
                 try:
@@ -238,7 +238,7 @@ def _places(count: int, mask: pa.Array | None) -> Iterable[int]:
     return range(count) if mask is None else numbers(pc.indices_nonzero(mask))
 
 
-def _around_failures(column: pa.Array, outcomes: list[Any], mask: pa.Array | None, failures: Failures) -> pa.Array:
+def around_failures(column: pa.Array, outcomes: list[Any], mask: pa.Array | None, failures: Failures) -> pa.Array:
     """Spreads the results over the batch, and adds the rows whose outcome is `Raised` to `failures`."""
     if len(column) < len(outcomes):
         for place, outcome in zip(_places(len(outcomes), mask), outcomes, strict=True):
