@@ -83,6 +83,12 @@ impl AvroDecoder {
         })
     }
 
+    /// Passes over one record at the start of `input`, whether or not it fits the columns.
+    pub(crate) fn skip(&self, input: &mut &[u8]) -> Result<(), String> {
+        let step = Step::Skip(self.writer.root());
+        prune(&self.writer, &step, input, &mut Vec::new()).map_err(|misfit| misfit.to_string())
+    }
+
     /// Drops the records since the last flush.
     pub(crate) fn clear(&mut self) {
         self.pending.truncate(HEADER.len());

@@ -93,8 +93,10 @@ impl Reader {
             }
         }
         for _ in 0..rows {
-            self.push()?;
-            self.decoder.clear();
+            let mut rest = &self.block[self.position..];
+            self.decoder.skip(&mut rest)?;
+            self.position = self.block.len() - rest.len();
+            self.left -= 1;
         }
         Ok(())
     }
