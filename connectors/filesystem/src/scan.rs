@@ -490,6 +490,7 @@ impl Pass<'_> {
     }
 
     fn read_records(&self, decoder: &mut dyn Decoder, offsets: Range<u64>) -> Outcome<u64> {
+        decoder.start_file();
         let Table {
             name,
             options,
