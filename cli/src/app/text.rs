@@ -80,7 +80,9 @@ pub fn status(response: &v1::GetApplicationResponse) -> String {
         .iter()
         .map(|(key, value)| format!("{key}={value}"));
     // The health names the cause only of a restart loop, or of a failed job.
-    let last_failure = job.filter(|job| job.restarts > 0 && health.cause.is_empty());
+    let is_healthy = health.condition() == v1::application_health::Condition::Healthy;
+    let last_failure =
+        job.filter(|job| job.restarts > 0 && (is_healthy || health.cause.is_empty()));
     let mut fields = vec![
         ("description", spec.description.clone()),
         ("managed by", summary.owner.clone()),

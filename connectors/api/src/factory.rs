@@ -162,6 +162,11 @@ pub trait SourceFactory {
         Ok(None)
     }
 
+    /// Whether its readers send [`weir_dataflow::SourceEvent::SplitQuiet`].
+    fn reports_quiet_splits(&self) -> bool {
+        false
+    }
+
     /// The connector's own spelling of 'scan.watermark.alignment.*'.
     fn alignment(&self, _options: &OptionReader<'_>) -> Result<Option<v1::WatermarkAlignment>> {
         Ok(None)

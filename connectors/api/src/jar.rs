@@ -111,7 +111,11 @@ pub fn check_jar_options(table: &v1::JarTable, paths: &LocalPaths) -> Result<()>
     let native: &[&str] = if table.is_sink {
         &[throttle::ROWS_PER_SECOND]
     } else {
-        &[watermark_options::GROUP, watermark_options::MAX_FUTURE]
+        &[
+            watermark_options::ADVANCE_WHEN_QUIET,
+            watermark_options::GROUP,
+            watermark_options::MAX_FUTURE,
+        ]
     };
     if let Some(key) = native.iter().find(|key| table.options.contains_key(**key)) {
         return Err(Error::Config(format!(

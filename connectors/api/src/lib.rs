@@ -45,3 +45,4 @@ pub use options::OptionReader;
 pub use overwrite::{OVERWRITE_OPTION, paths_overlap};
 pub use registry::{ConnectorRegistry, Factories};
 pub use secrets::SecretOption;
+pub use watermark_options::ADVANCE_WHEN_QUIET;

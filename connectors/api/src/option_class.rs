@@ -78,7 +78,13 @@ const COMMON: &[OptionClass] = &[
         read: Impact::UNKNOWN,
         write: Impact::Results(Rule::Encoding),
     },
-    OptionClass::read(Rule::Compared, &["scan.watermark.max-future"]),
+    OptionClass::read(
+        Rule::Compared,
+        &[
+            "scan.watermark.advance-when-quiet",
+            "scan.watermark.max-future",
+        ],
+    ),
     OptionClass::operational(&[
         "lookup.cache",
         "lookup.full-cache.*",

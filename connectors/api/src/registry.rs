@@ -82,6 +82,7 @@ impl ConnectorRegistry {
             watermark_options::alignment(&reader, source)?;
             watermark_options::idle_timeout_ms(&reader, source)?;
             watermark_options::max_future_ms(&reader)?;
+            watermark_options::advance_when_quiet_ms(&reader, source)?;
             self.check_partitions(connector, schema)?;
             source.describe(reader, schema, primary_key)
         })
@@ -323,6 +324,28 @@ impl ConnectorRegistry {
     /// [`Error::Config`] for an invalid value.
     pub fn watermark_max_future(self, connector: &str, options: &Options) -> Result<Option<u64>> {
         watermark_options::max_future_ms(&self.reader(connector, options))
+    }
+
+    /// The table's 'scan.watermark.advance-when-quiet' in milliseconds, if it has one.
+    ///
+    /// # Errors
+    /// [`Error::Config`] for an invalid value, or a connector without support.
+    pub fn watermark_advance_when_quiet(
+        self,
+        connector: &str,
+        options: &Options,
+    ) -> Result<Option<u64>> {
+        let reader = self.reader(connector, options);
+        match self.find(connector).and_then(|factory| factory.source()) {
+            Some(source) => watermark_options::advance_when_quiet_ms(&reader, source),
+            None => Ok(None),
+        }
+    }
+
+    /// Whether the connector supports 'scan.watermark.advance-when-quiet'.
+    pub fn reports_quiet_splits(self, connector: &str) -> bool {
+        let source = self.find(connector).and_then(|factory| factory.source());
+        source.is_some_and(|source| source.reports_quiet_splits())
     }
 
     /// The group with which the table's watermark is aligned, if any.

@@ -13,9 +13,12 @@ const MAX_DRIFT: &str = "scan.watermark.alignment.max-drift";
 const UPDATE_INTERVAL: &str = "scan.watermark.alignment.update-interval";
 const IDLE_TIMEOUT: &str = "scan.watermark.idle-timeout";
 pub(crate) const MAX_FUTURE: &str = "scan.watermark.max-future";
+/// The option that lets the watermark of a quiet stream follow the clock.
+pub const ADVANCE_WHEN_QUIET: &str = "scan.watermark.advance-when-quiet";
 const STRATEGY: &str = "scan.watermark.emit.strategy";
 /// Connectors do not ask for them, and a table that is also written to or looked up in may have them.
-pub(crate) const OPTIONS: [&str; 6] = [
+pub(crate) const OPTIONS: [&str; 7] = [
+    ADVANCE_WHEN_QUIET,
     GROUP,
     MAX_DRIFT,
     UPDATE_INTERVAL,
@@ -23,6 +26,9 @@ pub(crate) const OPTIONS: [&str; 6] = [
     MAX_FUTURE,
     STRATEGY,
 ];
+
+/// Sources confirm the ends of their splits about this often.
+const SHORTEST_QUIET_PERIOD: Duration = Duration::from_secs(1);
 
 /// The table's own 'table.exec.source.idle-timeout' in milliseconds, if it has one.
 pub(crate) fn idle_timeout_ms(
@@ -38,6 +44,27 @@ pub(crate) fn idle_timeout_ms(
 /// How far a row may be ahead of the clock and still advance the watermark.
 pub(crate) fn max_future_ms(reader: &OptionReader<'_>) -> Result<Option<u64>> {
     Ok(reader.duration(MAX_FUTURE)?.map(millis))
+}
+
+/// How long a split must be at its end before its watermark follows the clock.
+pub(crate) fn advance_when_quiet_ms(
+    reader: &OptionReader<'_>,
+    source: &dyn SourceFactory,
+) -> Result<Option<u64>> {
+    let Some(period) = reader.duration(ADVANCE_WHEN_QUIET)? else {
+        return Ok(None);
+    };
+    let problem = if !source.reports_quiet_splits() {
+        "is not supported, because only Kafka and Kinesis can confirm that a stream is read to its end"
+    } else if period < SHORTEST_QUIET_PERIOD {
+        "must be at least '1 s'; remove the option to turn it off"
+    } else {
+        return Ok(Some(millis(period)));
+    };
+    Err(Error::Config(format!(
+        "connector '{}': '{ADVANCE_WHEN_QUIET}' {problem}",
+        reader.connector()
+    )))
 }
 
 /// With what the table's watermark is aligned, if with anything.

@@ -235,6 +235,10 @@ impl SourceFactory for Kinesis {
         options.insert("source.reader.type".to_owned(), "POLLING".to_owned());
     }
 
+    fn reports_quiet_splits(&self) -> bool {
+        true
+    }
+
     fn idle_timeout_ms(&self, options: &OptionReader<'_>) -> Result<Option<u64>> {
         kinesis::legacy::idle_timeout_ms(options)
     }

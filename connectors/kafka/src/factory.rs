@@ -81,6 +81,10 @@ impl ConnectorFactory for Kafka {
 }
 
 impl SourceFactory for Kafka {
+    fn reports_quiet_splits(&self) -> bool {
+        true
+    }
+
     fn describe(
         &self,
         options: OptionReader<'_>,

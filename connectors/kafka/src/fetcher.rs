@@ -49,6 +49,7 @@ impl Fetcher {
             Arc::clone(&shared),
             parker,
             context.waker.clone(),
+            context.clock.clone(),
         );
         let name = format!("kafka-fetch-{}", context.info.subtask);
         Ok(Self {

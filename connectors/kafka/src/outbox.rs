@@ -21,6 +21,11 @@ pub enum Fetched {
     Records(Box<RawRecords>),
     /// The new state of a split that has changed without a record, or has reached its end.
     Moved(u32, Split),
+    /// Splits whose records of that time are all in earlier parts.
+    Quiet {
+        splits: Vec<u32>,
+        confirmed_ms: i64,
+    },
 }
 
 /// Keeps the order within each split.
@@ -45,11 +50,24 @@ impl Outbox {
         self.parts.push_back(part);
     }
 
+    /// Replaces an earlier report, so that they do not pile up under backpressure.
+    pub fn push_quiet(&mut self, splits: Vec<u32>, confirmed_ms: i64) {
+        self.parts
+            .retain(|part| !matches!(part, Fetched::Quiet { .. }));
+        if !splits.is_empty() {
+            self.push(Fetched::Quiet {
+                splits,
+                confirmed_ms,
+            });
+        }
+    }
+
     /// Copies records into the last part of their split, and then into new ones. About `following` more will come.
     pub fn append(&mut self, split: u32, mut records: &[Message<'_>], following: usize) {
         let last = self.parts.iter_mut().rev().find(|part| match part {
             Fetched::Records(part) => part.split == split,
             Fetched::Moved(moved, _) => *moved == split,
+            Fetched::Quiet { splits, .. } => splits.contains(&split),
             Fetched::Splits(_) | Fetched::NoMoreSplits => true,
         });
         if let Some(Fetched::Records(part)) = last {

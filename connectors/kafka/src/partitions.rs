@@ -1,6 +1,7 @@
 //! Tracks how far each partition is fetched, and turns librdkafka's messages into parts for the reader.
 
 mod limits;
+pub mod quiet;
 mod turns;
 
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -9,6 +10,7 @@ use std::time::Instant;
 use rdkafka::Offset;
 use rdkafka::error::RDKafkaErrorCode;
 use weir_connectors_support::missing_input::MissingInput;
+use weir_connectors_support::quiet::QuietPeriod;
 use weir_dataflow::{Error, Result};
 
 use super::consumer::{Consumer, Partition, Position};
@@ -65,6 +67,7 @@ struct Progress {
     /// Since when the log has ended before the limit of a replay.
     short_since: Option<Instant>,
     errors: u32,
+    quiet: Option<QuietPeriod>,
 }
 
 /// The partitions of a subtask, by split number.
@@ -86,6 +89,9 @@ pub struct Partitions {
     starts_at_group: bool,
     only_committed: bool,
     has_registry: bool,
+    /// The period that each partition starts with.
+    quiet: Option<QuietPeriod>,
+    allows_deleted_topics: bool,
     lag: Lag,
 }
 
@@ -95,6 +101,7 @@ impl Partitions {
         replay: Option<&Replay>,
         wanted: Wanted,
         has_registry: bool,
+        quiet: Option<QuietPeriod>,
         lag: Lag,
     ) -> Self {
         Self {
@@ -111,6 +118,8 @@ impl Partitions {
             starts_at_group: options.start == Start::Group,
             only_committed: options.only_committed,
             has_registry,
+            quiet,
+            allows_deleted_topics: !options.needs_all_topics(),
             lag,
         }
     }
@@ -137,6 +146,7 @@ impl Partitions {
                 high_watermark: None,
                 is_caught_up: false,
                 errors: 0,
+                quiet: self.quiet.clone(),
             });
             self.check_topic_id(number)?;
         }
@@ -351,6 +361,9 @@ impl Partitions {
         let progress = &mut self.all[number];
         (progress.is_caught_up, progress.is_new, progress.errors) = (false, false, 0);
         (progress.is_configured, progress.reset_to) = (false, None);
+        if let Some(period) = &mut progress.quiet {
+            period.interrupt();
+        }
         let split = &mut progress.split;
         let records = &run[..run.partition_point(|it| it.offset() < split.end_offset())];
         if let (Some(missing_input), Some(last)) = (self.missing_input, records.last()) {

@@ -9,6 +9,7 @@ use weir_connectors_api::skipped_records::SkippedRecords;
 use weir_connectors_api::{OptionReader, SourceContext};
 use weir_connectors_formats::{DecodeProblems, Decoded, Layout, Skipping};
 use weir_connectors_support::portions::{Letters, Portion, Portions};
+use weir_connectors_support::quiet::QuietPeriod;
 use weir_connectors_support::start_positions::{self, StartPositions};
 use weir_dataflow::row_problems::{Record, RowProblems};
 use weir_dataflow::schema::decode_schema;
@@ -103,6 +104,11 @@ impl KafkaSource {
                 restored.leave_out(limit);
             }
         }
+        let quiet = QuietPeriod::of(spec, context.replay.as_ref());
+        if let Some(quiet) = &quiet {
+            // A new partition must be found before the clock passes its first records.
+            options.discovery_interval = options.discovery_interval.min(quiet.required() / 2);
+        }
         let commits_offsets = options.commits_offsets;
         let decode_errors = metrics::counter!(
             metric_names::DECODE_ERRORS,
@@ -114,6 +120,7 @@ impl KafkaSource {
             replay.as_ref(),
             wanted,
             schemas.has_registry(),
+            quiet,
             lag.clone(),
         );
         let discovery = Discovery {
@@ -173,6 +180,16 @@ impl KafkaSource {
                     .ok_or_else(unknown_split)?;
                 let admitted = self.schemas.admit(*records, split)?;
                 return admitted.map_or(Ok(()), |records| self.decode_with_following(records));
+            }
+            Fetched::Quiet {
+                splits,
+                confirmed_ms,
+            } => {
+                let event = |split| SourceEvent::SplitQuiet {
+                    split,
+                    confirmed_ms,
+                };
+                self.events.extend(splits.into_iter().map(event));
             }
             Fetched::Moved(number, split) => {
                 if split.is_finished() {

@@ -12,6 +12,7 @@ pub mod missing_input;
 pub mod pace;
 pub mod part_source;
 pub mod portions;
+pub mod quiet;
 pub mod split_state;
 pub mod start_positions;
 pub mod tls;

@@ -175,7 +175,9 @@ fn read_all(reader: &mut dyn SourceReader, parker: &Parker) -> Result<Vec<Record
                 batches.push(batch.data().clone());
             }
             SourceEvent::Pending => parker.park_timeout(NAP),
-            SourceEvent::SplitStarted(_) | SourceEvent::SplitFinished(_) => {}
+            SourceEvent::SplitStarted(_)
+            | SourceEvent::SplitQuiet { .. }
+            | SourceEvent::SplitFinished(_) => {}
             SourceEvent::EndOfData => return Ok(batches),
         }
     }

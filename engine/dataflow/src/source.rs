@@ -20,6 +20,13 @@ pub enum SourceEvent {
     /// A split begins: it holds the watermark back from now on, until it has rows, turns idle or ends.
     /// Repeating the event restarts the split's idle timeout.
     SplitStarted(u32),
+    /// A split has been read to its end for as long as the table's [`weir_proto::v1::QuietAdvance`] asks.
+    SplitQuiet {
+        /// The split.
+        split: u32,
+        /// When its system last confirmed that, by the wall clock. All records of that moment have been emitted.
+        confirmed_ms: i64,
+    },
     /// A split has no more rows.
     SplitFinished(u32),
     /// Nothing now. The reader wakes the slot (see [`crate::OpenContext::waker`]) when there is.

@@ -2,6 +2,7 @@
 
 mod first_positions;
 mod future_rows;
+mod quiet;
 mod stored_watermark;
 
 use std::collections::BTreeMap;
@@ -20,6 +21,7 @@ use weir_proto::v1::operator_state::Redistribution;
 
 use self::first_positions::FirstPositions;
 use self::future_rows::FutureRows;
+use self::quiet::QuietClock;
 use self::stored_watermark::StoredWatermark;
 use crate::calc::{SourceFinish, SourceSteps};
 use crate::failed_rows::FailedRows;
@@ -48,6 +50,7 @@ pub struct SourceOperator {
     failed: FailedRows,
     watermark_expr: Option<Arc<dyn PhysicalExpr>>,
     future_rows: Option<FutureRows>,
+    quiet: Option<QuietClock>,
     watermarks: SplitWatermarks,
     stored: Option<StoredWatermark>,
     first_positions: FirstPositions,
@@ -110,6 +113,7 @@ impl SourceOperator {
             failed: FailedRows::default(),
             watermark_expr: None,
             future_rows: None,
+            quiet: None,
             watermarks: SplitWatermarks::new(idle_timeout_ms),
             eager_interval_ms,
             eager: BTreeMap::new(),
@@ -149,6 +153,8 @@ impl SourceOperator {
         self.watermark_expr = steps.watermark;
         let watermark = self.spec.watermark.as_ref();
         self.future_rows = watermark.and_then(|spec| FutureRows::of(spec, context));
+        let quiet = watermark.and_then(|spec| spec.quiet.as_ref());
+        self.quiet = quiet.map(QuietClock::new).transpose()?;
         self.finish = steps.finish;
         self.first_positions = FirstPositions::new(context, self.reader.as_mut());
         if let Some(stored) = &self.stored {
@@ -204,6 +210,16 @@ impl SourceOperator {
             }
             SourceEvent::SplitStarted(split) => {
                 self.watermarks.start(split, now_ms);
+                Ok(SourceStatus::Emitted)
+            }
+            SourceEvent::SplitQuiet {
+                split,
+                confirmed_ms,
+            } => {
+                if let Some(quiet) = &self.quiet {
+                    self.watermarks
+                        .follow_clock(split, quiet.watermark_ms(confirmed_ms));
+                }
                 Ok(SourceStatus::Emitted)
             }
             SourceEvent::SplitFinished(split) => {
@@ -377,6 +393,11 @@ impl SourceOperator {
     pub fn has_idle_timeout(&self) -> bool {
         let watermark = self.spec.watermark.as_ref();
         watermark.is_some_and(|it| it.idle_timeout_ms > 0)
+    }
+
+    /// The table's 'scan.watermark.advance-when-quiet'.
+    pub fn advance_when_quiet_ms(&self) -> Option<u64> {
+        Some(self.spec.watermark.as_ref()?.quiet.as_ref()?.after_ms)
     }
 
     /// Whether only the reader can end the pause, rather than an idle timeout or a Python worker.

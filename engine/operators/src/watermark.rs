@@ -7,9 +7,17 @@ struct Split {
     last_rows_ms: Option<i64>,
     /// Largest value of the watermark expression so far.
     watermark_ms: Option<i64>,
+    /// What the clock has given it since its last rows.
+    quiet_ms: Option<i64>,
     last_active_ms: i64,
     /// Set while it may have unread records. Its idle timeout is paused up to this time.
     backlogged_ms: Option<i64>,
+}
+
+impl Split {
+    fn effective_ms(&self) -> Option<i64> {
+        self.watermark_ms.max(self.quiet_ms)
+    }
 }
 
 /// How far a split is.
@@ -78,6 +86,7 @@ impl SplitWatermarks {
     fn entry(&mut self, split: u32, now_ms: i64) -> &mut Split {
         self.splits.entry(split).or_insert(Split {
             watermark_ms: None,
+            quiet_ms: None,
             last_active_ms: now_ms,
             last_rows_ms: None,
             backlogged_ms: None,
@@ -95,6 +104,14 @@ impl SplitWatermarks {
         let entry = self.activate(split, now_ms);
         entry.watermark_ms = entry.watermark_ms.max(watermark_ms);
         entry.last_rows_ms = Some(now_ms);
+        entry.quiet_ms = None;
+    }
+
+    /// Raises the watermark of a quiet split until its next rows, which may be the beginning of a backlog.
+    pub fn follow_clock(&mut self, split: u32, watermark_ms: i64) {
+        if let Some(split) = self.splits.get_mut(&split) {
+            split.quiet_ms = split.quiet_ms.max(Some(watermark_ms));
+        }
     }
 
     /// A split has ended.
@@ -138,7 +155,7 @@ impl SplitWatermarks {
         let counted =
             splits.filter(|split| split.last_rows_ms == latest_ms || self.is_active(split, now_ms));
         // None (a split without a row so far) is smaller than any value: it holds back.
-        counted.map(|split| split.watermark_ms).min().flatten()
+        counted.map(Split::effective_ms).min().flatten()
     }
 
     /// The active split with the lowest watermark. Among equals it is always the first, because it
@@ -155,7 +172,7 @@ impl SplitWatermarks {
         self.splits.iter().map(move |(number, split)| {
             let progress = SplitProgress {
                 split: *number,
-                watermark_ms: split.watermark_ms,
+                watermark_ms: split.effective_ms(),
                 last_active_ms: split.last_active_ms,
             };
             (progress, !self.is_active(split, now_ms))
@@ -229,6 +246,23 @@ impl EagerWatermarks {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_clock_counts_only_as_far_as_every_split_follows_it() {
+        let mut splits = SplitWatermarks::new(0);
+        splits.start(0, 0);
+        splits.start(1, 0);
+        splits.advance(0, Some(10), 1);
+        assert_eq!(splits.take_advance(1), None);
+        splits.follow_clock(1, 1000);
+        assert_eq!(splits.take_advance(2), Some(10));
+        // The quiet split turns out to have old rows as well.
+        splits.advance(1, Some(20), 3);
+        splits.follow_clock(0, 2000);
+        assert_eq!(splits.take_advance(3), Some(20));
+        splits.follow_clock(1, 3000);
+        assert_eq!(splits.take_advance(4), Some(2000));
+    }
 
     #[test]
     fn an_empty_split_that_turns_idle_last_releases_the_watermark() {

@@ -8,6 +8,7 @@ mod locations;
 mod match_watermark;
 mod own_connector;
 mod plans;
+mod quiet;
 mod random_queries;
 mod refusals;
 mod stored_layouts;

@@ -26,7 +26,7 @@ pub fn session(ddl: &str) -> Session {
     session
 }
 
-fn run(session: &mut Session, sql: &str) -> Result<StatementResult, String> {
+pub fn run(session: &mut Session, sql: &str) -> Result<StatementResult, String> {
     let mut last = StatementResult::Ok(String::new());
     for statement in parse_script(sql).map_err(|error| error.to_string())? {
         last = session

@@ -12,7 +12,9 @@ use crate::job::Jobs;
 use crate::job::execution::vertex_name;
 use crate::job::failure::last_failure;
 use crate::job::status::JobStatus;
-use crate::monitor::diagnosis::{Diagnosis, findings, skewed_subtasks, take_row_problems};
+use crate::monitor::diagnosis::{
+    Diagnosis, findings, skewed_subtasks, take_row_problems, waiting_for_input,
+};
 use crate::raft::meta::vertices;
 use crate::raft::meta::view::has_ended;
 
@@ -137,6 +139,11 @@ pub fn details(jobs: &Jobs, record: &v1::JobRecord) -> v1::GetJobResponse {
     details.skewed_subtasks = skewed_subtasks(&details);
     details.row_problems = take_row_problems(&mut details, record.graph.as_ref());
     details.findings = findings(&details, failed_in_row);
+    if let Some(graph) = &record.graph {
+        let has_option = |connector: &str| jobs.env.connectors.reports_quiet_splits(connector);
+        let waiting = waiting_for_input(&details, graph, has_option);
+        details.findings.extend(waiting);
+    }
     details
 }
 

@@ -141,7 +141,7 @@ impl HealthTracker {
             connector_warning(seen),
         ];
         let worst = by_severity.into_iter().flatten().next();
-        worst.unwrap_or_else(|| health(Condition::Healthy, "", ""))
+        worst.unwrap_or_else(|| healthy(seen))
     }
 }
 
@@ -249,6 +249,15 @@ fn unreachable_source(seen: &Observation<'_>) -> Option<ApplicationHealth> {
             "check the table's connection options, and that the task managers can reach its system",
         ))
     })
+}
+
+/// A quiet source is no fault and raises no alert, but it explains why results are missing.
+fn healthy(seen: &Observation<'_>) -> ApplicationHealth {
+    let mut findings = seen.job.findings.iter();
+    match findings.find(|finding| finding.kind() == v1::finding::Kind::WaitingForInput) {
+        Some(waiting) => health(Condition::Healthy, &waiting.cause, &waiting.next_step),
+        None => health(Condition::Healthy, "", ""),
+    }
 }
 
 fn connector_warning(seen: &Observation<'_>) -> Option<ApplicationHealth> {

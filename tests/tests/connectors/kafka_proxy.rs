@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use weir_tests::services::Service;
 
 pub const PRODUCE: i16 = 0;
+pub const FETCH: i16 = 1;
 pub const INIT_PRODUCER_ID: i16 = 22;
 pub const END_TXN: i16 = 26;
 pub const DESCRIBE_CONFIGS: i16 = 32;

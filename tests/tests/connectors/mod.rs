@@ -36,6 +36,7 @@ mod kinesis_positions;
 mod kinesis_resharding;
 mod lambda;
 mod pipeline;
+mod quiet;
 mod s3_access;
 mod s3_faults;
 mod s3_upgrade;

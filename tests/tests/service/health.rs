@@ -150,12 +150,14 @@ fn a_slow_sink_and_an_empty_partition_are_named() {
              INSERT INTO slow SELECT * FROM events;"
         )
     };
-    let [backlog, uneven] =
-        ["backlog", "uneven"].map(|it| format!("health-{it}-{}", std::process::id()));
+    let [backlog, uneven, even] =
+        ["backlog", "uneven", "even"].map(|it| format!("health-{it}-{}", std::process::id()));
     create_topic(&brokers, &backlog, 1).unwrap();
     create_topic(&brokers, &uneven, 2).unwrap();
     produce(&brokers, &backlog, 1, rows(200_000)).unwrap();
     produce(&brokers, &uneven, 1, rows(10)).unwrap();
+    create_topic(&brokers, &even, 1).unwrap();
+    produce(&brokers, &even, 1, rows(10)).unwrap();
 
     let service = Service::start().unwrap();
     let throttled = ", 'sink.rows-per-second' = '1000'";
@@ -164,6 +166,12 @@ fn a_slow_sink_and_an_empty_partition_are_named() {
     service.deploy("lagging", &lagging, fields).fine();
     let stalled = reading(&uneven, ", WATERMARK FOR ts AS ts", "");
     service.deploy("stalled", &stalled, "").fine();
+    let quiet = reading(&even, ", WATERMARK FOR ts AS ts", "").replace(
+        "* FROM events",
+        "MAX(n), window_end FROM TUMBLE(TABLE events, DESCRIPTOR(ts), INTERVAL '1' MINUTE)
+         GROUP BY window_start, window_end",
+    );
+    service.deploy("quiet", &quiet, "").fine();
     let sink = "'connector' = 'blackhole', 'sink.rows-per-second' = '5'";
     service.deploy("held-up", &copy_to(sink), "").fine();
 
@@ -177,6 +185,16 @@ fn a_slow_sink_and_an_empty_partition_are_named() {
         "idle-timeout",
     );
     expect(&service, "held-up", "BACKPRESSURED", "copies", "rate limit");
+    let has_cause = |status: &Value| status["health"]["cause"] != "";
+    service.wait_until("quiet", "a cause", has_cause).unwrap();
+    let option = "scan.watermark.advance-when-quiet";
+    expect(
+        &service,
+        "quiet",
+        "HEALTHY",
+        "'events' has been quiet",
+        option,
+    );
 
     let unthrottled = reading(&backlog, "", "");
     service.deploy("lagging", &unthrottled, fields).fine();

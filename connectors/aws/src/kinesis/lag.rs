@@ -21,6 +21,8 @@ struct State {
     /// For each part that waits for the slot: when its first record arrived, if it has one.
     queued: VecDeque<Option<i64>>,
     outage: Option<String>,
+    /// When the shard was last confirmed to be quiet, until the slot has taken that.
+    quiet_ms: Option<i64>,
 }
 
 impl ShardLag {
@@ -28,6 +30,7 @@ impl ShardLag {
         let state = State {
             behind_ms: None,
             queued: VecDeque::new(),
+            quiet_ms: None,
             outage: Some(format!("shard '{shard}' has not responded yet")),
         };
         Self {
@@ -64,6 +67,17 @@ impl ShardLag {
 
     pub(super) fn dequeued(&self) {
         self.state.lock().queued.pop_front();
+    }
+
+    pub(super) fn set_quiet(&self, confirmed_ms: Option<i64>) {
+        self.state.lock().quiet_ms = confirmed_ms;
+    }
+
+    /// A confirmation counts only behind the records that were fetched before it.
+    pub(super) fn take_quiet(&self) -> Option<i64> {
+        let mut state = self.state.lock();
+        let is_read = state.queued.is_empty();
+        state.quiet_ms.take_if(|_| is_read)
     }
 
     /// The age of the oldest record that the slot has not taken. `None` before the first response.

@@ -14,6 +14,7 @@ use weir_connectors_api::skipped_records::SkippedRecords;
 use weir_connectors_api::{Established, OptionReader, SourceContext};
 use weir_connectors_formats::{DecodeProblems, Decoder, Format, Layout, RecordKind, Skipping};
 use weir_connectors_support::portions::Portions;
+use weir_connectors_support::quiet::QuietPeriod;
 use weir_connectors_support::start_positions::{self, StartPositions};
 use weir_dataflow::row_problems::RowProblems;
 use weir_dataflow::schema::decode_schema;
@@ -73,6 +74,8 @@ pub(super) struct KinesisSource {
     row_limit: usize,
     /// Numbers of the shards that are behind or have not responded yet.
     backlogged: Vec<u32>,
+    /// The period that each shard starts with.
+    quiet: Option<QuietPeriod>,
     is_discovered: bool,
     start_positions: StartPositions<Vec<Vec<Slice>>>,
     established: Established,
@@ -147,6 +150,7 @@ impl KinesisSource {
             remainder: None,
             row_limit: usize::MAX,
             backlogged: Vec::new(),
+            quiet: QuietPeriod::of(spec, context.replay.as_ref()),
             is_discovered: false,
             start_positions,
             established: Established::new(info),
@@ -295,6 +299,7 @@ impl KinesisSource {
                     .map(|replay| replay.stop(&slices)),
                 slices,
                 lag: behind,
+                quiet: self.quiet.clone(),
                 expired_positions: self.expired_positions.clone(),
             });
         }
@@ -393,6 +398,15 @@ impl KinesisSource {
     }
 }
 
+fn quiet_splits(splits: &[Split]) -> impl Iterator<Item = SourceEvent> {
+    (0..).zip(splits).filter_map(|(number, split)| {
+        Some(SourceEvent::SplitQuiet {
+            split: number,
+            confirmed_ms: split.behind.as_ref()?.take_quiet()?,
+        })
+    })
+}
+
 /// Adds slices for each stream.
 fn extend(frontiers: &mut [Frontier], found: Vec<Vec<Slice>>) {
     for (frontier, slices) in frontiers.iter_mut().zip(found) {
@@ -462,6 +476,12 @@ impl SourceReader for KinesisSource {
             if let Some(remainder) = self.remainder.take() {
                 self.emit_portion(remainder)?;
                 continue;
+            }
+            if self.quiet.is_some() {
+                self.events.extend(quiet_splits(&self.splits));
+                if !self.events.is_empty() {
+                    continue;
+                }
             }
             let next = self.fetcher.try_next();
             match next.map_err(|error| self.established.classify("kinesis", error))? {

@@ -10,12 +10,13 @@ use std::time::{Duration, Instant};
 use crossbeam_utils::sync::Parker;
 use parking_lot::{Mutex, MutexGuard};
 use rdkafka::Offset;
+use weir_common::clock::Clock;
 use weir_connectors_support::start_positions::Resolver;
 use weir_dataflow::guard::guarded;
 use weir_dataflow::{Error, Result, SlotWaker};
 
 use super::intake::Intake;
-use crate::consumer::{Consumer, Partition, Position};
+use crate::consumer::Consumer;
 use crate::discovery::{Discovery, Found, TOPIC_TIMEOUT};
 use crate::fetch_policy::{FetchPolicy, Statistics};
 use crate::lag::Lag;
@@ -23,6 +24,7 @@ use crate::offsets;
 use crate::options::Stop;
 use crate::outbox::Fetched;
 use crate::partitions::Partitions;
+use crate::partitions::quiet::Ends;
 use crate::split::Split;
 use crate::task::Task;
 
@@ -59,8 +61,6 @@ impl Shared {
     }
 }
 
-type Ends = Vec<(Partition, Position)>;
-
 pub(super) struct Worker {
     discovery: Arc<Discovery>,
     lag: Lag,
@@ -72,6 +72,8 @@ pub(super) struct Worker {
     parker: Parker,
     discovering: Option<Task<Result<Found>>>,
     measuring: Option<Task<Result<Ends>>>,
+    measured_at: Instant,
+    clock: Clock,
     /// Finds out whether the leaders of all partitions respond.
     probing: Option<Task<bool>>,
     probed_at: Instant,
@@ -98,6 +100,7 @@ impl Worker {
         shared: Arc<Shared>,
         parker: Parker,
         waker: SlotWaker,
+        clock: Clock,
     ) -> Self {
         let now = Instant::now();
         Self {
@@ -110,6 +113,8 @@ impl Worker {
             parker,
             discovering: None,
             measuring: None,
+            measured_at: now,
+            clock,
             probing: None,
             probed_at: now,
             unanswered_since: None,
@@ -416,23 +421,32 @@ impl Worker {
         Ok(())
     }
 
-    /// Keeps the lag current under backpressure. After an error it stays as it is.
+    /// Keeps the lag current under backpressure, and confirms that partitions are quiet. After an error the lag stays as it is.
     fn measure(&mut self, intake: &mut Intake, consumer: &Arc<Consumer>) -> Result<()> {
-        let ends = Task::poll(&mut self.measuring, Duration::ZERO)?;
-        for (partition, (end, _)) in ends.and_then(Result::ok).unwrap_or_default() {
-            intake.partitions.set_end(&partition, end);
+        if let Some(Ok(ends)) = Task::poll(&mut self.measuring, Duration::ZERO)? {
+            for (partition, (end, _)) in &ends.positions {
+                intake.partitions.set_end(partition, *end);
+            }
+            // The two requests of a lookup may each queue behind a held fetch.
+            let interval = ENDS_INTERVAL + QUIET_TICK + 2 * self.policy.max_wait();
+            intake.partitions.confirm_ends(&ends, interval, consumer);
         }
-        if self.measuring.is_none() && intake.ends_at.elapsed() >= ENDS_INTERVAL {
-            intake.ends_at = Instant::now();
-            let open = intake
-                .partitions
-                .splits()
-                .filter(|split| !split.is_at_end());
-            let (open, client): (Vec<_>, _) =
-                (open.map(Split::key).collect(), Arc::clone(consumer));
+        let known_at = if intake.partitions.awaits_quiet() {
+            self.measured_at
+        } else {
+            intake.ends_at
+        };
+        if self.measuring.is_none() && known_at.elapsed() >= ENDS_INTERVAL {
+            self.measured_at = Instant::now();
+            intake.ends_at = self.measured_at;
+            let (open, client) = (intake.partitions.readable(), Arc::clone(consumer));
+            let requested_ms = self.clock.now_ms();
             self.measuring = Some(Task::spawn("kafka-offsets", move || {
                 let ends = offsets::at(&client, &open, Offset::End)?;
-                Ok(open.into_iter().zip(ends).collect())
+                Ok(Ends {
+                    requested_ms,
+                    positions: open.into_iter().zip(ends).collect(),
+                })
             })?);
         }
         Ok(())

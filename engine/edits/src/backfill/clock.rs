@@ -59,7 +59,7 @@ impl<'a> Clock<'a> {
         };
         let timed = || reached.iter().filter(|route| route.is_timed());
         let must_follow = timed().any(|route| route.appends_to_previous());
-        let can_idle = watermark.idle_timeout_ms > 0;
+        let can_idle = watermark.idle_timeout_ms > 0 || watermark.quiet.is_some();
         let is_redefined = leader.is_some_and(|leader| definition(leader) != definition(source));
         let mut sources = match leader {
             Some(leader) if must_follow || !is_redefined => vec![leader],

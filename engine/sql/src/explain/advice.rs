@@ -107,7 +107,8 @@ fn silent_partitions(node: &Node) -> Option<String> {
     let Kind::Source(source) = &node.kind else {
         return None;
     };
-    let waits = source.watermark.as_ref()?.idle_timeout_ms == 0;
+    let watermark = source.watermark.as_ref()?;
+    let waits = watermark.idle_timeout_ms == 0 && watermark.quiet.is_none();
     (waits && PARTITIONED.contains(&source.connector.as_str())).then(|| {
         format!(
             "if a partition of '{}' is idle, it holds back the watermark and windows do not fire; \

@@ -38,6 +38,9 @@ pub(crate) fn format_version(nodes: &[Node]) -> u32 {
     let needs_version_4 = |node: &Node| match &node.kind {
         Kind::Join(spec) => spec.stores_by_primary_key,
         Kind::MultiJoin(spec) => spec.stores_by_primary_key,
+        Kind::Source(spec) => {
+            (spec.watermark.as_ref()).is_some_and(|watermark| watermark.quiet.is_some())
+        }
         _ => false,
     };
     if nodes.iter().any(needs_version_4) {

@@ -9,7 +9,7 @@ use weir_proto::v1::operator::Kind;
 
 use super::encode;
 use crate::rel::operator::Node;
-use crate::rel::{RankEnd, Rel, RelOp, keys};
+use crate::rel::{RankEnd, Rel, RelOp, ScanWatermark, inputs, keys};
 
 pub(super) fn of(node: &Node) -> v1::OperatorProperties {
     let key = match &node.kind {
@@ -68,6 +68,16 @@ pub(super) fn own_key(rel: &Rel) -> Option<Vec<u32>> {
 
 /// The constant that a watermark expression subtracts from the event time.
 pub(super) fn watermark_delay_ms(watermark: &Expr) -> Option<u64> {
+    subtracted(watermark).map(|(_, delay_ms)| delay_ms)
+}
+
+/// `None` unless the watermark is the time column itself, or that column minus a constant.
+pub(super) fn delay_of_column_ms(watermark: &ScanWatermark) -> Option<u64> {
+    let (time, delay_ms) = subtracted(&watermark.expr).unwrap_or((&watermark.expr, 0));
+    (inputs::as_input_ref(time) == Some(watermark.column)).then_some(delay_ms)
+}
+
+fn subtracted(watermark: &Expr) -> Option<(&Expr, u64)> {
     let (time, delay) = match watermark {
         Expr::BinaryExpr(binary) if binary.op == Operator::Minus => (&*binary.left, &*binary.right),
         Expr::ScalarFunction(call) if call.name() == "__minus" => {
@@ -88,7 +98,7 @@ pub(super) fn watermark_delay_ms(watermark: &Expr) -> Option<u64> {
         Expr::Literal(ScalarValue::DurationMillisecond(Some(millis)), _)
             if !time.exists(is_interval).ok()? =>
         {
-            u64::try_from(*millis).ok()
+            Some((time, u64::try_from(*millis).ok()?))
         }
         _ => None,
     }

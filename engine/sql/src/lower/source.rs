@@ -1,7 +1,8 @@
 //! A scan as a source operator.
 
-use weir_connectors_api::{ConnectorRegistry, Options};
+use weir_connectors_api::{ADVANCE_WHEN_QUIET, ConnectorRegistry, Options};
 use weir_dataflow::schema::encode_schema;
+use weir_dataflow::types::LogicalType;
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
 
@@ -17,16 +18,23 @@ use crate::rel::{Column, Rel, Scan, inputs};
 impl Lowering<'_> {
     pub(super) fn scan(&mut self, rel: &Rel, scan: &Scan) -> Result<Node> {
         let read: Vec<Column> = scan.read.iter().map(|(column, _)| column.clone()).collect();
+        let quiet = quiet_advance(self.context, rel, scan)?;
         let watermark = match &scan.watermark {
             Some(watermark) if !self.settings.batch => Some(v1::WatermarkSpec {
                 time_column: encode::index(watermark.column),
                 expr: Some(encode::expr(&watermark.expr, &rel.columns)?),
-                idle_timeout_ms: option(
-                    self.context,
-                    &scan.table,
-                    ConnectorRegistry::watermark_idle_timeout,
-                )?
-                .unwrap_or(self.settings.idle_timeout_ms),
+                // An unreachable split also turns idle, and the clock would then pass its rows.
+                idle_timeout_ms: if quiet.is_some() {
+                    0
+                } else {
+                    option(
+                        self.context,
+                        &scan.table,
+                        ConnectorRegistry::watermark_idle_timeout,
+                    )?
+                    .unwrap_or(self.settings.idle_timeout_ms)
+                },
+                quiet,
                 // A reader of Kafka tells its watermark by the clock, in Flink, too.
                 eager_interval_ms: (connector(&scan.table)? != "kafka")
                     .then_some(self.settings.watermark_interval_ms),
@@ -103,6 +111,34 @@ impl Lowering<'_> {
         }
         Ok(node)
     }
+}
+
+fn quiet_advance(
+    context: &PlanContext<'_>,
+    rel: &Rel,
+    scan: &Scan,
+) -> Result<Option<v1::QuietAdvance>> {
+    let read = ConnectorRegistry::watermark_advance_when_quiet;
+    let (Some(watermark), Some(after_ms)) = (&scan.watermark, option(context, &scan.table, read)?)
+    else {
+        return Ok(None);
+    };
+    let delay_ms = properties::delay_of_column_ms(watermark).ok_or_else(|| {
+        let message = format!(
+            "'{ADVANCE_WHEN_QUIET}' needs a watermark that is the time column or the time column minus a constant \
+             interval, such as WATERMARK FOR ts AS ts - INTERVAL '5' SECOND"
+        );
+        in_table(&scan.table, SqlError::new(message))
+    })?;
+    let column = rel.columns.get(watermark.column);
+    let is_instant = column
+        .is_some_and(|column| matches!(column.field.logical_type, LogicalType::TimestampLtz(_)));
+    let time_zone = context.coercer.time_zone.clone().filter(|_| !is_instant);
+    Ok(Some(v1::QuietAdvance {
+        after_ms,
+        delay_ms,
+        time_zone: time_zone.unwrap_or_default(),
+    }))
 }
 
 /// What `read` finds in the table's options, which may be there whatever its connector.

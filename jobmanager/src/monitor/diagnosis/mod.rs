@@ -5,10 +5,12 @@
 mod bottleneck;
 mod checkpoint;
 mod findings;
+mod quiet;
 mod row_problems;
 mod watermark;
 
 pub use findings::{findings, skewed_subtasks};
+pub use quiet::waiting_for_input;
 pub use row_problems::take_row_problems;
 use weir_proto::v1;
 

@@ -8,6 +8,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use weir_common::settings::TOLERATED_SHARE;
+use weir_connectors_api::ADVANCE_WHEN_QUIET;
 use weir_proto::v1;
 use weir_proto::v1::row_problem::{Kind, Severity};
 
@@ -47,6 +48,21 @@ pub fn take_row_problems(
             .values()
             .filter_map(|parts| combine(job, parts, tolerated_share)),
     );
+    let mut sources = graph.into_iter().flat_map(v1::JobGraph::sources);
+    let quiet = sources.find(|(_, source)| {
+        (source.watermark.as_ref()).is_some_and(|watermark| watermark.quiet.is_some())
+    });
+    if let Some((_, source)) = quiet {
+        for problem in problems
+            .iter_mut()
+            .filter(|problem| problem.kind() == Kind::Late)
+        {
+            problem.next_step += &format!(
+                "; `{ADVANCE_WHEN_QUIET}` of table '{}' makes rows late that arrive long after their timestamps",
+                source.table
+            );
+        }
+    }
     problems.sort_by_key(|problem| Reverse(problem.severity));
     problems
 }

@@ -40,7 +40,7 @@ pub fn of_sources(
         Some(v1::SourceWatermark {
             table: name.clone(),
             subtask,
-            stalled: hold.stalled_ms >= STALLED_MS,
+            stalled: hold.stalled_ms >= STALLED_MS.saturating_add(hold.advance_when_quiet_ms()),
             hold: Some(hold.clone()),
         })
     };

@@ -135,7 +135,17 @@ pub fn stall(
     deployment: Deployment<'_>,
 ) -> (String, String) {
     let idle_timeout = deployment.set(IDLE_TIMEOUT.key, "1 min");
-    let idle_timeout = format!("to ignore input that has no rows, {idle_timeout}");
+    let idle_timeout = if hold.advance_when_quiet_ms.is_some() {
+        "it follows the clock only while it is read to its end; check that its system responds, and \
+         that no producer keeps a transaction open"
+            .to_owned()
+    } else if hold.has_idle_timeout {
+        "it is ignored once it is read to its end and the idle timeout has passed; check that its \
+         system responds, or lower the timeout"
+            .to_owned()
+    } else {
+        format!("to ignore input that has no rows, {idle_timeout}")
+    };
     let is_silent = hold.split_silent_ms.saturating_mul(2) >= hold.stalled_ms;
     let (holder, next_step) = match hold.cause() {
         watermark_hold::Cause::UnreadSplits => (
@@ -159,4 +169,18 @@ pub fn stall(
         duration(hold.stalled_ms)
     );
     (cause, next_step.to_owned())
+}
+
+/// Why results wait although nothing is wrong, and how to get them.
+pub fn quiet_source(table: &str, operator: &str, silent_ms: u64) -> (String, String) {
+    let cause = format!(
+        "source '{table}' has been quiet for {}, so the last windows or rows of '{operator}' are \
+         waiting for its watermark",
+        duration(silent_ms)
+    );
+    let next_step = format!(
+        "newer rows release them; if the timestamps are current, add \
+         `'scan.watermark.advance-when-quiet' = '10 s'` to table '{table}' to let the clock do that"
+    );
+    (cause, next_step)
 }

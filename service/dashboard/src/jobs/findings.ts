@@ -2,7 +2,7 @@ import { Finding_Kind, type Finding } from "../gen/weir/v1/api_pb";
 
 export interface FindingStyle {
   title: string;
-  color: "red" | "orange";
+  color: "red" | "orange" | "blue";
   /** The tab of the job page that has the details. */
   tab?: { value: string; label: string };
 }
@@ -21,6 +21,11 @@ const STYLES: Partial<Record<Finding_Kind, FindingStyle>> = {
   [Finding_Kind.WATERMARK_STALLED]: {
     title: "Watermark stalled",
     color: "orange",
+    tab: { value: "watermarks", label: "Show watermarks" },
+  },
+  [Finding_Kind.WAITING_FOR_INPUT]: {
+    title: "Waiting for a quiet source",
+    color: "blue",
     tab: { value: "watermarks", label: "Show watermarks" },
   },
   [Finding_Kind.DROPPING_DATA]: { title: "Dropping data", color: "orange" },

@@ -240,7 +240,9 @@ fn poll(
             SourceEvent::EndOfData => read.is_complete = true,
             SourceEvent::Pending if reader.has_reached_limit() => read.is_complete = true,
             SourceEvent::Pending => parker.park_timeout(POLL_INTERVAL),
-            SourceEvent::SplitStarted(_) | SourceEvent::SplitFinished(_) => {}
+            SourceEvent::SplitStarted(_)
+            | SourceEvent::SplitQuiet { .. }
+            | SourceEvent::SplitFinished(_) => {}
         }
         read.undecodable += problems.take_dead_letters().len();
     }

@@ -137,6 +137,8 @@ fn hold(source: &SourceOperator, now_ms: i64, advanced_ms: i64) -> Option<v1::Wa
         cause: cause.into(),
         watermark_ms: source.watermark(),
         stalled_ms: since(advanced_ms),
+        advance_when_quiet_ms: source.advance_when_quiet_ms(),
+        has_idle_timeout: source.has_idle_timeout(),
         ..Default::default()
     };
     let reader = source.reader();

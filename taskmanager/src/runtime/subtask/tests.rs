@@ -105,6 +105,7 @@ fn source_with_channels<const N: usize>(
             every_step: false,
             one_reader: false,
             max_future_ms: None,
+            quiet: None,
             time_column: 0,
             expr: Some(weir_expr::codec::encode(&column, "ts").unwrap()),
             idle_timeout_ms: IDLE_TIMEOUT_MS,

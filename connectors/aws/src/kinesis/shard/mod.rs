@@ -1,6 +1,7 @@
 //! Reads one shard from a position to its end: by calls for the next records, or by a subscription of a consumer.
 
 mod polling;
+mod quiet;
 mod subscription;
 
 use std::collections::HashMap;
@@ -14,8 +15,10 @@ use tokio::time::{Instant, timeout};
 use weir_common::clock::Clock;
 use weir_connectors_formats::Registry;
 use weir_connectors_support::aws::{Class, Failure};
+use weir_connectors_support::quiet::QuietPeriod;
 use weir_dataflow::{Error, Result, SlotWaker};
 
+use self::quiet::Inquiry;
 use super::client::{Attempts, Kinesis, OUTAGE, Shards};
 use super::expiry::{Expiry, Progress};
 use super::frontier::{Position, Shard, Slice};
@@ -88,6 +91,7 @@ pub(super) struct Reading {
     /// Set in a replay.
     pub(super) stop: Option<Stop>,
     pub(super) lag: ShardLag,
+    pub(super) quiet: Option<QuietPeriod>,
     pub(super) expired_positions: metrics::Counter,
 }
 
@@ -115,6 +119,7 @@ pub(super) struct ShardReader {
     reported: Option<(Instant, bool)>,
     attempts: Attempts,
     end: ShardEnd,
+    quiet: Option<QuietPeriod>,
     /// Between calls: longer while the shard's limits are reached.
     gap: Duration,
 }
@@ -148,6 +153,7 @@ impl ShardReader {
             reported: None,
             attempts: Attempts::new(shared.first_patience),
             end: ShardEnd::default(),
+            quiet: reading.quiet.clone(),
             shared,
             reading,
             gap: SHORTEST_GAP,
@@ -277,6 +283,9 @@ impl ShardReader {
     /// Neither throttling nor a single failure is an outage.
     async fn retry_after(&mut self, failure: Failure) -> Result<()> {
         let context = self.context();
+        if failure.class != Class::Throttled {
+            self.interrupt_quiet();
+        }
         if failure.class == Class::Throttled {
             self.reading.lag.set_outage(None);
         } else if self.attempts.is_failing() {
@@ -309,6 +318,7 @@ impl ShardReader {
         mut fetched: Vec<types::Record>,
         read: Option<String>,
         behind_ms: i64,
+        inquiry: Inquiry,
     ) -> std::result::Result<(), Closed> {
         self.reading.lag.responded(behind_ms);
         if let Err(error) = self.check_expiry(&mut fetched, behind_ms).await {
@@ -330,12 +340,18 @@ impl ShardReader {
         let is_reported = self.reported.is_some_and(|(at, was_behind)| {
             was_behind == is_behind && at.elapsed() < REPORT_INTERVAL
         });
-        if last.is_none() && fetched.is_empty() && is_reported {
+        let has_news = last.is_some() || !fetched.is_empty() || !is_reported;
+        let mut records = self.filter.apply(fetched);
+        if is_behind || !records.is_empty() {
+            self.interrupt_quiet();
+        } else {
+            self.confirm_quiet(inquiry);
+        }
+        if !has_news {
             return Ok(());
         }
         self.reported = Some((Instant::now(), is_behind));
         let end = last.map_or_else(|| self.position.clone(), Position::After);
-        let mut records = self.filter.apply(fetched);
         self.filter.advance(&end);
         while records.len() > RECORDS {
             // What came as one record is handed over as one.

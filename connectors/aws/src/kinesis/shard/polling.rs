@@ -8,6 +8,7 @@ use tokio::time::{Instant, sleep};
 use weir_connectors_support::aws::{Class, Failure};
 use weir_dataflow::Result;
 
+use super::quiet::Inquiry;
 use super::{MISSING, Pass, SHORTEST_GAP, ShardReader};
 use crate::kinesis::client::{Attempts, OUTAGE};
 use crate::kinesis::fetch_size::FetchSize;
@@ -89,6 +90,12 @@ impl ShardReader {
                 return Ok(Pass::Closed);
             };
             let began = Instant::now();
+            let inquiry = Inquiry {
+                time_ms: shared.clock.now_ms(),
+                interval: (shared.options.empty_interval)
+                    .max(shared.options.interval)
+                    .max(self.gap),
+            };
             // While the slot waits for records, a call makes up for slow responses and throttling.
             let covered = if shared.fetched.capacity() > shared.fetched.max_capacity() / 2 {
                 began - last_call
@@ -161,7 +168,7 @@ impl ShardReader {
             if outcome == Outcome::Missing {
                 self.report_expiry("records that the application read no longer exist")?;
             }
-            if let Err(closed) = self.deliver(answer.records, None, behind).await {
+            if let Err(closed) = self.deliver(answer.records, None, behind, inquiry).await {
                 return Ok(closed.into());
             }
             if outcome != Outcome::Ahead {

@@ -13,6 +13,7 @@ use tokio::time::timeout;
 use weir_connectors_support::aws::{Class, Failure};
 use weir_dataflow::{Error, Result};
 
+use super::quiet::Inquiry;
 use super::{MISSING, Pass, ShardReader, Shared};
 use crate::kinesis::client::{Attempts, OUTAGE};
 use crate::kinesis::options::{ConsumerOptions, Stream};
@@ -21,6 +22,8 @@ use crate::kinesis::options::{ConsumerOptions, Stream};
 const SUBSCRIBED: &str = "ResourceInUseException";
 /// A subscription says something every few seconds, also if there are no records.
 const SILENCE: Duration = Duration::from_secs(35);
+/// The time between two events without records.
+const HEARTBEAT: Duration = Duration::from_secs(5);
 
 impl Shared {
     /// ARN of the consumer; `gone`: one that the service does not know any more.
@@ -94,6 +97,7 @@ impl ShardReader {
                 }
             };
             let mut events = answer.event_stream;
+            let mut received_ms = shared.clock.now_ms();
             // It ends after five minutes, and goes on with the next one.
             loop {
                 match timeout(SILENCE, events.recv()).await {
@@ -102,7 +106,15 @@ impl ShardReader {
                         let behind = event.millis_behind_latest;
                         let read = Some(event.continuation_sequence_number);
                         let read = read.filter(|number| !number.is_empty());
-                        if let Err(closed) = self.deliver(event.records, read, behind).await {
+                        // An event may have waited in the connection since the previous one.
+                        let inquiry = Inquiry {
+                            time_ms: std::mem::replace(&mut received_ms, shared.clock.now_ms()),
+                            // A renewal of the subscription skips one event.
+                            interval: 2 * HEARTBEAT,
+                        };
+                        if let Err(closed) =
+                            self.deliver(event.records, read, behind, inquiry).await
+                        {
                             return Ok(closed.into());
                         }
                         if let Some(children) = event.child_shards.filter(|all| !all.is_empty()) {

@@ -83,6 +83,7 @@ function Details({ application, detail }: DetailProps) {
       <Facts
         entries={[
           ["Health", !needsAttention(application) && health?.cause && <Prose>{health.cause}</Prose>],
+          ["Next step", !needsAttention(application) && health?.nextStep && <Prose>{health.nextStep}</Prose>],
           ["Job", jobId && link(jobPath(jobId), jobId)],
           ["Version", link(applicationPath(name, "versions"), `Version ${version}`)],
           ["Latest snapshot", snapshot ? link(applicationPath(name, "snapshots"), snapshot.name) : "None"],
