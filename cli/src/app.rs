@@ -23,10 +23,10 @@ mod wait;
 
 use weir_common::config::Config;
 
-use crate::inspect::Subject;
-pub use args::{AppCommand, NameArgs, duration};
-pub use definition::{is_application_file, property_flags};
-pub use local::run::run as run_locally;
+use crate::client::inspect::Subject;
+pub use args::AppCommand;
+pub use definition::is_application_file;
+pub use local::run::{local_settings, run as run_locally};
 pub use local::test::{TestArgs, run as run_tests};
 pub use recover::{RecoverArgs, recover};
 
@@ -35,7 +35,7 @@ pub async fn run(config: &Config, command: AppCommand) -> anyhow::Result<()> {
         AppCommand::Deploy(args) => deploy::run(config, *args).await,
         AppCommand::Diff(args) => diff::run(config, *args).await,
         AppCommand::Preview(args) => local::preview::run(config, args).await,
-        AppCommand::Cancel(args) => backfill::cancel(config, args).await,
+        AppCommand::CancelBackfill(args) => backfill::cancel(config, args).await,
         AppCommand::Import(args) => notebook::import(config, args),
         AppCommand::List(args) => inspect::list(config, args).await,
         AppCommand::Status(args) => inspect::status(config, args).await,

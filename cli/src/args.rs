@@ -1,23 +1,21 @@
-//! The command line. Doc comments in this file are the `--help` texts.
+//! The arguments that commands of several groups share. Doc comments in this file are the `--help` texts.
 
-use std::net::SocketAddr;
+mod program;
+mod properties;
+pub mod settings;
+
 use std::path::PathBuf;
+use std::time::Duration;
 
 use anyhow::Context;
 use clap::ValueHint::FilePath;
 use clap::builder::RangedI64ValueParser;
-use clap::{Args, Parser, Subcommand, ValueEnum};
-use weir_common::config::Config;
+use clap::{Args, ValueEnum};
+use weir_common::units::parse_duration_ms;
 use weir_proto::v1;
-use weir_sql::SessionOptions;
 
-use crate::app::AppCommand;
-use crate::flink::FlinkCommand;
-use crate::operator::OperatorArgs;
-use crate::program::{PlanProgramArgs, ProgramArgs};
-use crate::serve::ServeArgs;
-use crate::session::SessionArgs;
-use crate::studio::StudioArgs;
+pub use program::{PlanProgramArgs, ProgramArgs};
+pub use properties::{property_flags, set_property};
 
 /// The version with the commit that `build.rs` found.
 pub const VERSION: &str = concat!(
@@ -27,16 +25,6 @@ pub const VERSION: &str = concat!(
     env!("WEIR_BUILD_KIND"),
     ")"
 );
-
-/// Weir runs Flink applications (SQL, jars and PyFlink), locally or on a cluster.
-#[derive(Debug, Parser)]
-#[command(name = "weir", version = VERSION, propagate_version = true)]
-pub struct Cli {
-    #[command(flatten)]
-    pub shared: Shared,
-    #[command(subcommand)]
-    pub command: Command,
-}
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Global options")]
@@ -55,45 +43,6 @@ pub struct Shared {
     pub json_errors: bool,
 }
 
-impl Cli {
-    pub fn load_config(&self) -> anyhow::Result<Config> {
-        if let Command::Taskmanager(TaskManagerCommand { action: None }) = self.command
-            && let Some(config) = weir_provisioner::process::inherited_config()?
-        {
-            return Ok(config);
-        }
-        let check = |key: &str, value: &str| SessionOptions::default().set(key, value);
-        let flags = key_values("--conf", &self.shared.overrides)?;
-        let file = self.shared.config.as_deref();
-        // A mistake in `job_defaults` must not keep anyone from listing or stopping jobs.
-        let mut config = match self.command {
-            Command::Serve(_) => crate::serve::defaults().overridden(file, &flags, check)?,
-            Command::Sql(_)
-            | Command::Run(RunCommand { local: true, .. })
-            | Command::Session(_)
-            | Command::Plan(_)
-            | Command::Test(_)
-            | Command::App(AppCommand::Preview(_))
-            | Command::Jobmanager(JobManagerCommand { change: None, .. })
-            | Command::Taskmanager(TaskManagerCommand { action: None }) => {
-                Config::load_checked(file, &flags, check)?
-            }
-            _ => Config::load(file, &flags)?,
-        };
-        if let Command::Jobmanager(command) = &self.command {
-            anyhow::ensure!(
-                command.http.is_none() || command.change.is_none(),
-                "--http applies only when starting a job manager"
-            );
-            config.gateway.bind = command.http.or(config.gateway.bind);
-        }
-        if let Some(filter) = &self.shared.log {
-            config.log.filter.clone_from(filter);
-        }
-        Ok(config)
-    }
-}
-
 /// Splits the KEY=VALUE arguments of a flag.
 pub fn key_values(flag: &str, items: &[String]) -> anyhow::Result<Vec<(String, String)>> {
     let split = |item: &String| {
@@ -107,142 +56,6 @@ pub fn key_values(flag: &str, items: &[String]) -> anyhow::Result<Vec<(String, S
 
 pub fn parallelism() -> RangedI64ValueParser<u32> {
     clap::value_parser!(u32).range(1..=i64::from(weir_common::limits::PARALLELISM_MAX))
-}
-
-#[derive(Debug, Subcommand)]
-pub enum Command {
-    /// Run the whole service on this machine.
-    Serve(ServeArgs),
-    /// Deploy and manage applications.
-    #[command(subcommand)]
-    App(AppCommand),
-    /// Test SQL applications with given and expected rows. Needs no service.
-    Test(crate::app::TestArgs),
-    /// Take over the applications and the catalog of a lost cluster from the storage.
-    Recover(crate::app::RecoverArgs),
-    /// Run SQL from a script or an interactive prompt.
-    Sql(SqlCommand),
-    /// Sample files, a Kafka topic or a Kinesis stream, and print a CREATE TABLE statement.
-    Infer(crate::infer::InferArgs),
-    /// Start JupyterLab, connected to a service.
-    Studio(StudioArgs),
-    /// Start a job manager, or list, add and remove job managers.
-    Jobmanager(JobManagerCommand),
-    /// Start a task manager, or list task managers.
-    Taskmanager(TaskManagerCommand),
-    /// Start the Kubernetes operator.
-    Operator(OperatorArgs),
-    /// Run a SQL script, a Flink jar or a PyFlink program, on a cluster or locally.
-    Run(RunCommand),
-    /// List the jobs of a cluster.
-    List(ClusterCommand),
-    /// Show a job's operators, subtasks, checkpoints and last failure.
-    Status(JobCommand),
-    /// Show the next rows that an operator emits or a sink receives.
-    Sample {
-        #[command(flatten)]
-        job: JobCommand,
-        #[command(flatten)]
-        args: crate::inspect::SampleArgs,
-    },
-    /// Show the stacks of a job's JVM and Python workers.
-    Stacks(JobCommand),
-    /// Cancel a job without a savepoint. Deletes its checkpoints unless they are retained.
-    Cancel(JobCommand),
-    /// Take a savepoint of a running job and print its path.
-    Savepoint(SavepointCommand),
-    /// Take a savepoint, stop the job and print the savepoint's path.
-    Stop(StopCommand),
-    /// Change the parallelism of a running job.
-    Rescale(RescaleCommand),
-    /// Inspect or export the state in a savepoint or checkpoint.
-    State(StateCommand),
-    /// Check whether a script can restore the state in a savepoint.
-    Plan(PlanCommand),
-    /// Install and list the runtime libraries for Flink programs.
-    #[command(subcommand)]
-    Flink(FlinkCommand),
-    /// Run the operators of one Flink program for a task manager.
-    #[command(hide = true)]
-    Worker {
-        /// Only for process listings.
-        job: Option<String>,
-    },
-    /// Write the graph of a Flink program's job.
-    #[command(hide = true)]
-    PlanProgram(PlanProgramArgs),
-    /// Serve the SQL session of the Python client.
-    #[command(hide = true)]
-    Session(SessionArgs),
-    /// Print a shell completion script.
-    Completions {
-        /// Shell to generate completions for.
-        shell: Shell,
-    },
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum Shell {
-    Bash,
-    Zsh,
-    Fish,
-}
-
-#[derive(Debug, Clone, Args)]
-pub struct JobManagerCommand {
-    /// Address for the dashboard and the HTTP APIs [default: gateway.bind, or a loopback port].
-    #[arg(long, value_name = "HOST:PORT", value_parser = crate::serve::addresses::parse)]
-    pub http: Option<SocketAddr>,
-    #[command(subcommand)]
-    pub change: Option<MembersCommand>,
-}
-
-#[derive(Debug, Clone, Subcommand)]
-pub enum MembersCommand {
-    /// Add a running job manager with an empty data directory, and wait until it is a voter.
-    Add {
-        /// ID and address of the new job manager.
-        #[arg(value_name = "ID=HOST:PORT", value_parser = new_member)]
-        member: (u64, String),
-        #[command(flatten)]
-        cluster: ClusterCommand,
-    },
-    /// Remove a job manager from the cluster.
-    Remove {
-        /// ID of the job manager, as shown by `weir jobmanager list`.
-        id: u64,
-        #[command(flatten)]
-        cluster: ClusterCommand,
-    },
-    /// Make this stopped job manager the only voter, after the data of most job managers was lost.
-    RebuildQuorum,
-    /// List the job managers with their roles and versions.
-    List(ClusterCommand),
-}
-
-fn new_member(text: &str) -> Result<(u64, String), String> {
-    let expected = || "expected ID=HOST:PORT, for example 4=10.0.0.4:6123".to_owned();
-    let (id, address) = text.split_once('=').ok_or_else(expected)?;
-    let id = id.trim().parse().map_err(|_| expected())?;
-    let port = address
-        .rsplit_once(':')
-        .map(|(_, port)| port.parse::<u16>());
-    match port {
-        Some(Ok(_)) => Ok((id, address.trim().to_owned())),
-        _ => Err(expected()),
-    }
-}
-
-#[derive(Debug, Clone, Args)]
-pub struct TaskManagerCommand {
-    #[command(subcommand)]
-    pub action: Option<TaskManagerAction>,
-}
-
-#[derive(Debug, Clone, Subcommand)]
-pub enum TaskManagerAction {
-    /// List the registered task managers with their slots and versions.
-    List(ClusterCommand),
 }
 
 #[derive(Debug, Clone, Args)]
@@ -405,131 +218,17 @@ pub struct JobCommand {
 }
 
 #[derive(Debug, Clone, Args)]
-pub struct SavepointCommand {
-    /// Job ID, unique ID prefix or job name.
-    pub job: String,
-    /// Parent directory of the savepoint. Default: 'execution.checkpointing.savepoint-dir'.
-    pub directory: Option<String>,
+pub struct NameArgs {
+    /// Name of the application.
+    pub name: String,
     #[command(flatten)]
     pub cluster: ClusterCommand,
 }
 
-#[derive(Debug, Clone, Args)]
-pub struct RescaleCommand {
-    /// Job ID, unique ID prefix or job name.
-    pub job: String,
-    /// Rescale only this operator, as shown by `weir status`. It keeps its parallelism when the
-    /// whole job is rescaled later. Can be repeated.
-    #[arg(long = "operator", value_name = "NAME_OR_UID")]
-    pub operators: Vec<String>,
-    /// New parallelism.
-    #[arg(long, value_name = "N", value_parser = parallelism())]
-    pub parallelism: u32,
-    #[command(flatten)]
-    pub cluster: ClusterCommand,
-}
-
-#[derive(Debug, Clone, Args)]
-pub struct StopCommand {
-    /// Job ID, unique ID prefix or job name.
-    pub job: String,
-    /// Parent directory of the savepoint. Default: 'execution.checkpointing.savepoint-dir'.
-    #[arg(long, value_name = "DIR", value_hint = FilePath)]
-    pub savepoint: Option<String>,
-    /// Fire all open windows and event-time timers first. Use it to end a job permanently.
-    #[arg(long)]
-    pub drain: bool,
-    #[command(flatten)]
-    pub cluster: ClusterCommand,
-}
-
-#[derive(Debug, Clone, Args)]
-pub struct PlanCommand {
-    /// SQL script.
-    pub file: PathBuf,
-    /// Savepoint or checkpoint to compare the script with (path or URL).
-    #[arg(long, value_name = "SAVEPOINT", value_hint = FilePath)]
-    pub diff: String,
-    /// Accept saved state that matches no operator.
-    #[arg(long)]
-    pub allow_non_restored_state: bool,
-    /// Apply a setting as SET does. Can be repeated.
-    #[arg(long = "set", value_name = "KEY=VALUE")]
-    pub settings: Vec<String>,
-    /// Comma-separated job managers of a cluster whose shared catalog the script uses.
-    #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
-    pub jobmanager: Vec<String>,
-    /// Output format. JSON has one object per operator.
-    #[arg(long, value_enum, default_value_t = OutputFormat::Text)]
-    pub format: OutputFormat,
-}
-
-#[derive(Debug, Clone, Args)]
-pub struct StateCommand {
-    #[command(subcommand)]
-    pub action: StateAction,
-}
-
-#[derive(Debug, Clone, Subcommand)]
-pub enum StateAction {
-    /// List the operators and their state tables, with sizes and columns.
-    Ls(StateLsCommand),
-    /// Print the first rows of state tables.
-    Show(StateShowCommand),
-    /// Export an operator's state tables to files.
-    Export(StateExportCommand),
-}
-
-#[derive(Debug, Clone, Args)]
-pub struct StateLsCommand {
-    /// Path or URL of a savepoint or a checkpoint (.../JOB_ID/chk-N).
-    pub path: String,
-    /// Read only the manifest and skip counting rows.
-    #[arg(long)]
-    pub no_count: bool,
-    /// Output format. JSON has one object per operator.
-    #[arg(long, value_enum, default_value_t = OutputFormat::Text)]
-    pub format: OutputFormat,
-}
-
-#[derive(Debug, Clone, Args)]
-pub struct StateShowCommand {
-    /// Path or URL of a savepoint or a checkpoint (.../JOB_ID/chk-N).
-    pub path: String,
-    /// Operator ID, ID prefix or name. Default: all operators.
-    #[arg(long)]
-    pub operator: Option<String>,
-    /// State table of the operator. Default: all tables.
-    #[arg(long, requires = "operator")]
-    pub table: Option<String>,
-    /// Maximum number of rows per table.
-    #[arg(long, value_name = "N", default_value_t = 20)]
-    pub limit: usize,
-    /// Output format. JSON has one object per row.
-    #[arg(long, value_enum, default_value_t = OutputFormat::Text)]
-    pub format: OutputFormat,
-}
-
-#[derive(Debug, Clone, Args)]
-pub struct StateExportCommand {
-    /// Path or URL of a savepoint or a checkpoint (.../JOB_ID/chk-N).
-    pub path: String,
-    /// Operator ID, ID prefix or name.
-    #[arg(long)]
-    pub operator: String,
-    /// State table of the operator. Default: all tables, one file each.
-    #[arg(long)]
-    pub table: Option<String>,
-    /// File format: JSON Lines or Parquet.
-    #[arg(long, value_enum, default_value_t = ExportFormat::Json)]
-    pub format: ExportFormat,
-    /// Output directory (path or URL), or a file name that ends in .json or .parquet.
-    #[arg(long, value_name = "DIR|FILE", value_hint = FilePath)]
-    pub output: String,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum ExportFormat {
-    Json,
-    Parquet,
+/// A number without a unit means seconds.
+pub fn duration(text: &str) -> anyhow::Result<Duration> {
+    let seconds = text.parse::<u32>().map(|it| u64::from(it) * 1000);
+    let millis = seconds.or_else(|_| parse_duration_ms(text));
+    let millis = millis.map_err(|expected| anyhow::anyhow!("expected {expected}"))?;
+    Ok(Duration::from_millis(millis))
 }

@@ -1,5 +1,9 @@
 //! Connects a command to the job managers.
 
+pub mod embedded;
+pub mod inspect;
+pub mod jobs;
+
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Once;
 
@@ -7,7 +11,7 @@ use weir_client::{Client, Outage};
 use weir_common::config::{Config, TaskManagerConfig};
 use weir_session::Cluster;
 
-use crate::terminal::notice;
+use crate::output::terminal::notice;
 
 /// Does not connect yet. Without `addresses`, uses the job managers of the configuration.
 pub fn connect(config: &Config, addresses: &[String]) -> anyhow::Result<Cluster> {

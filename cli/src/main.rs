@@ -2,50 +2,28 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
-mod allocator;
 mod app;
 mod args;
-mod backend;
 mod client;
-mod commands;
-mod completions;
-mod embedded;
-mod errors;
-mod flink;
-mod gateway;
-mod infer;
-mod inspect;
-mod java;
-mod jobs;
-mod listing;
-mod members;
-mod metrics_http;
-mod operator;
-mod plan;
-mod program;
-mod provisioned;
-mod python;
-mod roles;
-mod run;
-mod serve;
-mod session;
-mod settings;
-mod shared_host;
-mod sql;
-mod state;
-mod status;
-mod studio;
-mod terminal;
-mod verdict;
-mod worker;
+mod cluster;
+mod code;
+mod command;
+mod develop;
+mod job;
+mod output;
+mod process;
 
 use std::process::ExitCode;
 
-use clap::Parser;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use weir_common::config::Config;
 
-use args::{Cli, Command, TaskManagerAction};
+use cluster::{serve, worker};
+use code::{flink, program};
+use command::{Cli, Command, completions};
+use develop::{infer, session, sql, studio};
+use output::errors;
+use process::allocator;
 
 const FAILURE: u8 = 1;
 /// As a shell shows a process that SIGPIPE ended.
@@ -59,7 +37,7 @@ const STACK_BYTES: usize = 4 << 20;
 fn main() -> ExitCode {
     allocator::configure();
     flink::register_host();
-    let cli = Cli::parse();
+    let cli = Cli::from_arguments();
     errors::print_as_json(cli.shared.json_errors);
     let code = report(run(cli));
     program::exit_through_jvm(code);
@@ -109,13 +87,7 @@ fn run(cli: Cli) -> anyhow::Result<()> {
 
 fn start_logging(cli: &Cli, config: &Config) {
     // A prompt or a result on the screen is not to be torn apart by progress reports of the engine.
-    let has_output = match &cli.command {
-        Command::Infer(_) => true,
-        Command::Test(_) | Command::App(app::AppCommand::Preview(_)) => true,
-        Command::Run(command) => command.local || program::kind_of(&command.file).is_some(),
-        command => matches!(command, Command::Sql(_) | Command::Session(_)),
-    };
-    let quiet = has_output && cli.shared.log.is_none();
+    let quiet = cli.command.shows_results() && cli.shared.log.is_none();
     let filter = if quiet {
         // Of a job that fails, the command says why.
         "error,weir_jobmanager::job=off"
@@ -139,41 +111,17 @@ async fn dispatch(cli: Cli) -> anyhow::Result<()> {
         Command::Serve(args) => serve::run(config, args).await,
         Command::App(command) => app::run(&config, command).await,
         Command::Test(args) => app::run_tests(&config, args).await,
-        Command::Recover(args) => app::recover(&config, args).await,
-        Command::Operator(args) => operator::run(config, args).await,
         Command::Sql(command) => sql::run(config, command).await,
         Command::Session(args) => session::run(config, args).await,
         Command::Infer(args) => infer::run(&config, args).await,
         Command::Studio(args) => studio::run(&config, &cli.shared, args),
-        Command::Jobmanager(command) => match command.change {
-            None => roles::job_manager(config).await,
-            Some(change) => members::run(&config, change).await,
-        },
-        Command::Taskmanager(command) => match command.action {
-            None => roles::task_manager(config).await,
-            Some(TaskManagerAction::List(cluster)) => {
-                members::list_task_managers(&config, cluster).await
-            }
-        },
-        Command::Run(command) => run::run(config, command).await,
         Command::Flink(command) => flink::run(&config, command).await,
+        Command::Job(action) | Command::UngroupedJob(action) => job::run(config, action).await,
+        Command::Cluster(action) | Command::UngroupedCluster(action) => {
+            cluster::run(config, action).await
+        }
         Command::PlanProgram(args) => program::plan(&config, args).await,
         Command::Worker { .. } => worker::run().await,
-        Command::List(command) => commands::list(&config, command).await,
-        Command::Status(command) => status::run(&config, command).await,
-        Command::Sample { job, args } => {
-            inspect::Subject::job(&config, job)
-                .await?
-                .sample(args)
-                .await
-        }
-        Command::Stacks(job) => inspect::Subject::job(&config, job).await?.stacks().await,
-        Command::Cancel(command) => commands::cancel(&config, command).await,
-        Command::Savepoint(command) => commands::savepoint(&config, command).await,
-        Command::Stop(command) => commands::stop(&config, command).await,
-        Command::Rescale(command) => commands::rescale(&config, command).await,
-        Command::State(command) => state::run(config, command).await,
-        Command::Plan(command) => plan::run(config, command).await,
         Command::Completions { shell } => completions::print(shell),
     }
 }

@@ -17,7 +17,8 @@ const CORE: [&str; 4] = [
 ];
 
 /// Their READMEs list their top-level modules in order.
-const LAYERED: [&str; 7] = [
+const LAYERED: [&str; 8] = [
+    "cli",
     "jobmanager",
     "taskmanager",
     "engine/job",
@@ -225,7 +226,9 @@ fn used_modules<'a>(code: &str, lib: &str, modules: &'a [String]) -> BTreeSet<&'
 fn a_module_depends_only_on_modules_above_it() {
     for directory in LAYERED {
         let source = repository().join(directory).join("src");
-        let lib = std::fs::read_to_string(source.join("lib.rs")).unwrap();
+        let lib = std::fs::read_to_string(source.join("lib.rs"))
+            .or_else(|_| std::fs::read_to_string(source.join("main.rs")))
+            .unwrap();
         let modules = declared_modules(&lib);
         let dependencies = modules.iter().map(|module| {
             let used = used_modules(&module_code(&source.join(module), 1), &lib, &modules);

@@ -9,7 +9,7 @@ use weir_session::Cluster;
 
 use crate::args::ClusterCommand;
 use crate::client::connect;
-use crate::errors::problem_of;
+use crate::output::errors::problem_of;
 
 /// How long a call that waits for news stays open.
 pub const LONG_POLL: Duration = Duration::from_secs(1);

@@ -7,12 +7,10 @@ use clap::ValueHint::FilePath;
 use clap::{Args, Subcommand, ValueEnum};
 use weir_client::{BackfillStartError, backfill_from};
 use weir_common::clock::Clock;
-use weir_common::units::parse_duration_ms;
 use weir_proto::v1;
 use weir_proto::v1::restore::Kind;
 
-use crate::args::{ClusterCommand, parallelism};
-use crate::program::ProgramArgs;
+use crate::args::{ClusterCommand, NameArgs, ProgramArgs, duration, parallelism};
 
 #[derive(Debug, Clone, Subcommand)]
 pub enum AppCommand {
@@ -23,7 +21,8 @@ pub enum AppCommand {
     /// Show what each sink would receive. Writes nothing and needs no service.
     Preview(super::local::preview::PreviewArgs),
     /// Cancel the backfill in progress. The current version keeps running.
-    Cancel(NameArgs),
+    #[command(alias = "cancel")]
+    CancelBackfill(NameArgs),
     /// Convert a Zeppelin note of MSF Studio (.zpln) to a Jupyter notebook.
     Import(ImportArgs),
     /// List the applications with their status and health.
@@ -37,7 +36,7 @@ pub enum AppCommand {
         #[command(flatten)]
         application: NameArgs,
         #[command(flatten)]
-        args: crate::inspect::SampleArgs,
+        args: crate::client::inspect::SampleArgs,
     },
     /// Show the stacks of an application's JVM and Python workers.
     Stacks(NameArgs),
@@ -77,14 +76,6 @@ pub enum AppCommand {
 }
 
 #[derive(Debug, Clone, Args)]
-pub struct NameArgs {
-    /// Name of the application.
-    pub name: String,
-    #[command(flatten)]
-    pub cluster: ClusterCommand,
-}
-
-#[derive(Debug, Clone, Args)]
 pub struct WaitArgs {
     /// Return as soon as the operation has been accepted.
     #[arg(long)]
@@ -92,14 +83,6 @@ pub struct WaitArgs {
     /// Stop waiting and fail after this time, such as 5min. The operation continues.
     #[arg(long, value_name = "DURATION", value_parser = duration, conflicts_with = "no_wait")]
     pub timeout: Option<Duration>,
-}
-
-/// A number without a unit means seconds.
-pub fn duration(text: &str) -> anyhow::Result<Duration> {
-    let seconds = text.parse::<u32>().map(|it| u64::from(it) * 1000);
-    let millis = seconds.or_else(|_| parse_duration_ms(text));
-    let millis = millis.map_err(|expected| anyhow::anyhow!("expected {expected}"))?;
-    Ok(Duration::from_millis(millis))
 }
 
 #[derive(Debug, Clone, Args)]
@@ -132,7 +115,10 @@ impl RestoreArgs {
             (_, Some(path)) => {
                 // An unset shell variable must not mean the working directory.
                 anyhow::ensure!(!path.is_empty(), "--from-savepoint is empty");
-                (Kind::Savepoint, crate::jobs::absolute(Some(path.clone()))?)
+                (
+                    Kind::Savepoint,
+                    crate::client::jobs::absolute(Some(path.clone()))?,
+                )
             }
             _ if self.no_state => (Kind::None, String::new()),
             _ => match &self.from_standalone_snapshot {
@@ -179,8 +165,6 @@ pub struct DeployArgs {
     /// .py). Anything but an application file replaces only the code of an existing application.
     #[arg(value_hint = FilePath)]
     pub file: PathBuf,
-    #[command(flatten)]
-    pub overrides: Overrides,
     /// Run a notebook's cells, and deploy the statements that they issue. Queries and shell commands
     /// do not run.
     #[arg(long)]
@@ -198,13 +182,15 @@ pub struct DeployArgs {
     #[arg(long)]
     pub no_start: bool,
     #[command(flatten)]
-    pub replay: BackfillArgs,
-    #[command(flatten)]
-    pub restore: RestoreArgs,
-    #[command(flatten)]
     pub wait: WaitArgs,
     #[command(flatten)]
     pub cluster: ClusterCommand,
+    #[command(flatten, next_help_heading = "Overrides of the application file")]
+    pub overrides: Overrides,
+    #[command(flatten, next_help_heading = "State")]
+    pub replay: BackfillArgs,
+    #[command(flatten)]
+    pub restore: RestoreArgs,
 }
 
 #[derive(Debug, Clone, Args)]
@@ -314,6 +300,9 @@ pub struct DeleteSnapshotArgs {
     pub target: NameArgs,
     /// Name of the snapshot.
     pub snapshot: String,
+    /// Do not ask for confirmation on a terminal.
+    #[arg(short, long)]
+    pub yes: bool,
     #[command(flatten)]
     pub wait: WaitArgs,
 }
@@ -396,13 +385,16 @@ pub struct RollbackArgs {
 pub struct DeleteArgs {
     #[command(flatten)]
     pub target: NameArgs,
+    /// Do not ask for confirmation on a terminal.
+    #[arg(short, long)]
+    pub yes: bool,
     /// Leave the files of the snapshots in storage.
     #[arg(long)]
     pub keep_snapshots: bool,
     /// Delete it even if its sinks have not committed the output of the last checkpoint.
     #[arg(long)]
     pub discard_uncommitted_output: bool,
-    /// Also drop the replication slots of its PostgreSQL CDC sources. Default: ask on a terminal.
+    /// Also drop the replication slots of its PostgreSQL CDC sources. Default: ask on a terminal, unless --yes is given.
     #[arg(long, conflicts_with_all = ["keep_snapshots", "no_wait"])]
     pub drop_replication_slots: bool,
     #[command(flatten)]

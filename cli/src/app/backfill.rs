@@ -10,8 +10,8 @@ use weir_proto::v1::edit_verdict::Kind;
 use weir_status::application as json;
 
 use super::api::Api;
-use super::args::NameArgs;
 use super::text;
+use crate::args::NameArgs;
 use crate::args::OutputFormat;
 
 pub fn is_in_progress(operation: &v1::ApplicationOperation) -> bool {

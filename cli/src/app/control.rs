@@ -10,13 +10,14 @@ use weir_proto::v1;
 use weir_status::application as json;
 
 use super::api::{Api, request_id};
-use super::args::{DeleteArgs, NameArgs, RescaleArgs, SnapshotArgs, StartArgs, StopArgs, TagArgs};
+use super::args::{DeleteArgs, RescaleArgs, SnapshotArgs, StartArgs, StopArgs, TagArgs};
 use super::cluster_version;
 use super::text;
 use super::wait::{Command, has_succeeded};
+use crate::args::NameArgs;
 use crate::args::OutputFormat;
-use crate::errors::problem_of;
-use crate::terminal::{confirm, notice, printable};
+use crate::output::errors::problem_of;
+use crate::output::terminal::{confirm, confirm_deletion, notice, printable};
 
 pub async fn start(config: &Config, args: StartArgs) -> anyhow::Result<()> {
     let mut command = Command::new(config, args.target, args.wait)?;
@@ -50,10 +51,22 @@ pub async fn stop(config: &Config, args: StopArgs) -> anyhow::Result<()> {
 }
 
 pub async fn delete(config: &Config, args: DeleteArgs) -> anyhow::Result<()> {
-    let may_ask = !args.keep_snapshots && !args.wait.no_wait;
+    let may_ask = !args.yes && !args.keep_snapshots && !args.wait.no_wait;
     let mut command = Command::new(config, args.target, args.wait)?;
     // The deletion reports any error.
     let details = command.api.application_with_slots(&command.name).await;
+    let is_missing = details.as_ref().is_err_and(|error| {
+        problem_of(error).is_some_and(|problem| problem.code == ErrorCode::NotFound)
+    });
+    if !args.yes && !is_missing {
+        let lost = if args.keep_snapshots {
+            "its versions"
+        } else {
+            "its versions, state and snapshots"
+        };
+        let name = printable(&command.name);
+        confirm_deletion(&format!("Delete application '{name}' with {lost}?"))?;
+    }
     let slots = details
         .map(|details| details.replication_slots)
         .unwrap_or_default();

@@ -18,10 +18,11 @@ use weir_sql::options::current_key;
 
 use super::args::Overrides;
 use super::notebook::{Conversion, Notebook, is_notebook};
-use crate::errors::{problem_of, reported};
-use crate::program::{ProgramArgs, read_properties};
-use crate::python::Packer;
-use crate::settings;
+use crate::args::settings;
+use crate::args::{ProgramArgs, set_property};
+use crate::code::program::read_properties;
+use crate::code::python::Packer;
+use crate::output::errors::{problem_of, reported};
 
 const PYTHON_CODE_SETTINGS: [&str; 4] = [
     PYTHON_FILES.key,
@@ -267,15 +268,6 @@ impl Definition {
     }
 }
 
-/// The values of `--property` flags. `None` if there is none.
-pub fn property_flags(items: &[String]) -> anyhow::Result<Option<weir_sql::Properties>> {
-    let mut file = ApplicationFile::default();
-    items
-        .iter()
-        .try_for_each(|item| set_property(&mut file, item))?;
-    Ok((!items.is_empty()).then_some(file.properties))
-}
-
 /// By its name.
 pub fn is_application_file(path: &Path) -> bool {
     let extension = path.extension().unwrap_or_default().to_ascii_lowercase();
@@ -332,22 +324,5 @@ fn apply_program(args: &ProgramArgs, file: &mut ApplicationFile) -> anyhow::Resu
         let values = serde_json::from_value(group["PropertyMap"].take())?;
         file.properties.insert(name, values);
     }
-    Ok(())
-}
-
-fn set_property(file: &mut ApplicationFile, item: &str) -> anyhow::Result<()> {
-    let expected = || format!("--property {item}: expected GROUP.KEY=VALUE");
-    let (reference, value) = item.split_once('=').with_context(expected)?;
-    // Group names may contain dots, so an existing property decides where the key begins.
-    let existing = file.properties.iter().find_map(|(group, values)| {
-        let key = reference.strip_prefix(group.as_str())?.strip_prefix('.')?;
-        let group = reference.get(..group.len())?;
-        values.contains_key(key).then_some((group, key))
-    });
-    let split = existing.or_else(|| reference.split_once('.'));
-    let (group, key) = split.with_context(expected)?;
-    check_name(group).map_err(|error| anyhow!("--property {reference}: {error}"))?;
-    let values = file.properties.entry(group.to_owned()).or_default();
-    values.insert(key.to_owned(), value.to_owned());
     Ok(())
 }

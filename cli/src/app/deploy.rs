@@ -19,9 +19,10 @@ use super::progress::Progress;
 use super::wait::Command;
 use super::{backfill, program, text};
 use crate::args::OutputFormat;
-use crate::errors::problem_of;
-use crate::sql::hosted::{Venue, asks_for_hosting};
-use crate::terminal::notice;
+use crate::develop::sql::hosted::Venue;
+use crate::output::errors::asks_for_hosting;
+use crate::output::errors::problem_of;
+use crate::output::terminal::notice;
 
 const PLANNING: &str =
     "Planning the job. On first use, a task manager downloads Flink's runtime library.";
@@ -111,7 +112,7 @@ pub async fn submit(
     let response = response.map_err(|error| definition.explain(error))?;
     text::warn(&response.warnings);
     let fields = json::deployment(&name, &response, dry_run);
-    let mut fields = crate::verdict::with_fields(fields, response.verdict.as_ref());
+    let mut fields = crate::output::verdict::with_fields(fields, response.verdict.as_ref());
     if let Some(notebook) = definition.notebook() {
         fields["skipped"] = notebook.skipped().clone();
     }
@@ -252,7 +253,7 @@ fn announce(name: &str, response: &v1::DeployApplicationResponse) {
         Change::Policy => format!("Updating {name} to version {version} without a restart."),
         Change::Update | Change::Unspecified => format!("Updating {name} to version {version}."),
     });
-    crate::verdict::announce(response.verdict.as_ref());
+    crate::output::verdict::announce(response.verdict.as_ref());
     for line in backfill::plan_or_hint(
         response.verdict.as_ref(),
         response.backfill.as_ref(),

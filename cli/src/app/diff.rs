@@ -10,11 +10,12 @@ use weir_common::problem::{ErrorCode, Problem};
 use weir_proto::v1;
 use weir_status::application as json;
 
-use super::args::{DeployArgs, duration};
+use super::args::DeployArgs;
 use super::deploy::{self, Submitted};
 use super::{backfill, text};
 use crate::args::OutputFormat;
-use crate::terminal::printable;
+use crate::args::duration;
+use crate::output::terminal::printable;
 
 #[derive(Debug, Clone, Args)]
 pub struct DiffArgs {
@@ -75,7 +76,12 @@ fn report(
         (version, "") => format!("The script does not differ from version {version} of {name}."),
         (_, code) => code.to_owned(),
     };
-    let mut verdict = Vec::from_iter(response.verdict.as_ref().map(crate::verdict::sentence));
+    let mut verdict = Vec::from_iter(
+        response
+            .verdict
+            .as_ref()
+            .map(crate::output::verdict::sentence),
+    );
     verdict.extend(backfill::plan_or_hint(
         response.verdict.as_ref(),
         response.backfill.as_ref(),

@@ -8,10 +8,11 @@ use weir_proto::v1;
 use weir_status::application as json;
 
 use super::api::{Api, LONG_POLL};
-use super::args::{LogsArgs, NameArgs, ShowArgs};
+use super::args::{LogsArgs, ShowArgs};
 use super::{backfill, text};
+use crate::args::NameArgs;
 use crate::args::{ClusterCommand, OutputFormat};
-use crate::terminal::{Stream, notice, printable};
+use crate::output::terminal::{Stream, notice, printable};
 
 pub async fn list(config: &Config, cluster: ClusterCommand) -> anyhow::Result<()> {
     let mut api = Api::new(config, &cluster)?;

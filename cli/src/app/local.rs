@@ -4,6 +4,7 @@ pub mod preview;
 pub mod run;
 mod sample;
 pub mod test;
+mod test_files;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -26,9 +27,9 @@ use weir_sql::Environment;
 use super::args::Overrides;
 use super::definition::Definition;
 use super::notebook::Conversion;
-use crate::embedded::EmbeddedCluster;
-use crate::java::Resolver;
-use crate::sql::hosted::{Hosted, Script, Venue};
+use crate::client::embedded::EmbeddedCluster;
+use crate::code::java::Resolver;
+use crate::develop::sql::hosted::{Hosted, Script, Venue};
 
 struct LocalApplication {
     definition: Definition,

@@ -10,8 +10,8 @@ use weir_common::problem::{Place, Problem};
 
 use super::args::ImportArgs;
 use super::text::wrapped;
-use crate::python::{Tool, items, text};
-use crate::terminal::notice;
+use crate::code::python::{Tool, items, text};
+use crate::output::terminal::notice;
 
 /// A Jupyter notebook or a Zeppelin note, converted to a script.
 pub struct Notebook {
@@ -92,7 +92,10 @@ impl Notebook {
                 *line = origin[1].as_u64().unwrap_or(*line);
             }
         }
-        crate::errors::reported(format!("{}: {cell}{problem}", self.path.display()), problem)
+        crate::output::errors::reported(
+            format!("{}: {cell}{problem}", self.path.display()),
+            problem,
+        )
     }
 }
 

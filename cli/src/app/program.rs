@@ -14,9 +14,11 @@ use super::api::Api;
 use super::definition::Definition;
 use super::progress::Progress;
 use super::text;
-use crate::java;
-use crate::program::{self, LocalProgram, ProgramArgs};
-use crate::sql::hosted::{Script, Venue};
+use crate::args::ProgramArgs;
+use crate::code::files;
+use crate::code::java;
+use crate::code::program::{self, LocalProgram};
+use crate::develop::sql::hosted::{Script, Venue};
 
 /// `None` for a native script without local jars, and for code that the job manager reads from S3.
 pub async fn find(
@@ -92,7 +94,7 @@ pub async fn upload(api: &Api, local: LocalProgram) -> anyhow::Result<v1::Progra
     for artifact in program.code.iter().chain(&program.jars) {
         let (name, size) = (&artifact.name, HumanBytes(artifact.size_bytes));
         let _progress = Progress::of_step(&format!("Uploading {name} ({size})."));
-        program::upload(&api.cluster.client, &files, artifact).await?;
+        files::upload(&api.cluster.client, &files, artifact).await?;
     }
     Ok(v1::Program {
         code: program.code,

@@ -6,7 +6,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use weir_proto::v1;
 
 use super::text::wrapped;
-use crate::terminal::{Stream, notice};
+use crate::output::terminal::{Stream, notice};
 
 const TICK: Duration = Duration::from_millis(100);
 /// Without a terminal, the least time between two lines about one step.

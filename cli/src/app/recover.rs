@@ -12,8 +12,8 @@ use super::api::Api;
 use super::args::WaitArgs;
 use super::wait::Command;
 use crate::args::{ClusterCommand, OutputFormat};
-use crate::listing::{table, time};
-use crate::terminal::notice;
+use crate::output::listing::{table, time};
+use crate::output::terminal::notice;
 
 #[derive(Debug, Clone, clap::Args)]
 pub struct RecoverArgs {

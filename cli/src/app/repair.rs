@@ -7,8 +7,9 @@ use weir_common::config::Config;
 use weir_proto::v1;
 
 use super::api::request_id;
-use super::args::{NameArgs, WaitArgs};
+use super::args::WaitArgs;
 use super::wait::Command;
+use crate::args::NameArgs;
 
 #[derive(Debug, Clone, Args)]
 pub struct ResetEventTimeArgs {

@@ -12,7 +12,7 @@ use super::args::RollbackArgs;
 use super::wait::Command;
 use super::{backfill, cluster_version, text};
 use crate::args::OutputFormat;
-use crate::terminal::notice;
+use crate::output::terminal::notice;
 
 pub async fn run(config: &Config, args: RollbackArgs) -> anyhow::Result<()> {
     let format = args.target.cluster.format;
@@ -34,7 +34,7 @@ pub async fn run(config: &Config, args: RollbackArgs) -> anyhow::Result<()> {
     let response = command.api.rollback_application(request).await?;
     text::warn(&response.warnings);
     let fields = json::rollback(&command.name, &response, args.dry_run);
-    let fields = crate::verdict::with_fields(fields, response.verdict.as_ref());
+    let fields = crate::output::verdict::with_fields(fields, response.verdict.as_ref());
     let plan = backfill::plan_or_hint(
         response.verdict.as_ref(),
         response.backfill.as_ref(),
@@ -51,7 +51,7 @@ pub async fn run(config: &Config, args: RollbackArgs) -> anyhow::Result<()> {
         }
         return Ok(());
     }
-    crate::verdict::announce(response.verdict.as_ref());
+    crate::output::verdict::announce(response.verdict.as_ref());
     for line in plan {
         notice(&text::wrapped(&line));
     }

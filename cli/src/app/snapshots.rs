@@ -11,13 +11,14 @@ use weir_proto::v1::application_operation::Status;
 use weir_status::application as json;
 
 use super::api::{Api, is_not_found, request_id};
-use super::args::{DeleteSnapshotArgs, ExportSnapshotArgs, NameArgs, SavepointType};
+use super::args::{DeleteSnapshotArgs, ExportSnapshotArgs, SavepointType};
 use super::progress::Progress;
 use super::text;
 use super::wait::Command;
+use crate::args::NameArgs;
 use crate::args::{ClusterCommand, OutputFormat};
-use crate::status::units::bytes;
-use crate::terminal::notice;
+use crate::output::terminal::{confirm_deletion, notice, printable};
+use crate::output::units::bytes;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -42,6 +43,10 @@ pub async fn delete(config: &Config, args: DeleteSnapshotArgs) -> anyhow::Result
     let format = args.target.cluster.format;
     let mut command = Command::new(config, args.target, args.wait)?;
     let standalone = is_left_behind(&mut command.api, &command.name, &args.snapshot).await?;
+    if !args.yes {
+        let (snapshot, name) = (printable(&args.snapshot), printable(&command.name));
+        confirm_deletion(&format!("Delete snapshot '{snapshot}' of '{name}'?"))?;
+    }
     let request = v1::DeleteSnapshotRequest {
         name: command.name.clone(),
         request_id: request_id(),

@@ -10,11 +10,11 @@ use weir_common::problem::Problem;
 use weir_proto::v1;
 use weir_session::column_list;
 
-use super::args::NameArgs;
+use crate::args::NameArgs;
 use crate::args::{ClusterCommand, OutputFormat, ResultMode, SqlCommand};
 use crate::client::{configured_addresses, connect};
-use crate::listing::{lines, table, time};
-use crate::terminal::{notice, printable};
+use crate::output::listing::{lines, table, time};
+use crate::output::terminal::{notice, printable};
 
 #[derive(Debug, Clone, Args)]
 pub struct StateArgs {
@@ -74,7 +74,7 @@ async fn query(
         flink: None,
         quiet: false,
     };
-    crate::sql::run(config.clone(), command).await
+    crate::develop::sql::run(config.clone(), command).await
 }
 
 fn tables_text(state: &v1::GetStateTablesResponse) -> String {

@@ -1,22 +1,23 @@
 //! The output of `weir app` for people. Tables fit the terminal, or else 80 columns.
 
-use comfy_table::Table;
+use comfy_table::{Cell, Color, Table};
 use serde_json::Value;
 use weir_application::health::without_stack_frames;
 use weir_application::reconcile::VersionExt as _;
 use weir_application::spec::SpecExt;
 use weir_proto::v1;
+use weir_proto::v1::application_health::Condition;
 use weir_proto::v1::application_operation::{Kind, Status};
 use weir_proto::v1::deploy_application_response::Change;
 use weir_status::application::{self as json, condition_name, short, status_name};
 
 use super::backfill;
-use crate::jobs::state_name;
-use crate::listing::{fit, lines, table, time};
-use crate::status::row_problems;
-use crate::status::units::{bytes, duration};
-use crate::status::wrap;
-use crate::terminal::{Stream, notice, printable};
+use crate::client::jobs::state_name;
+use crate::output::listing::wrap;
+use crate::output::listing::{fit, lines, table, time};
+use crate::output::row_problems;
+use crate::output::terminal::{Stream, notice, printable};
+use crate::output::units::{bytes, duration};
 
 const DEFAULT_COLUMNS: usize = 80;
 
@@ -51,22 +52,35 @@ pub fn applications(applications: &[v1::ApplicationSummary]) -> String {
     for summary in applications {
         let is_stopped = summary.status() == v1::ApplicationStatus::Ready;
         table.add_row([
-            summary.name.clone(),
-            status_name(summary.status()).to_owned(),
+            Cell::new(&summary.name),
+            Cell::new(status_name(summary.status())),
             summary
                 .health
                 .as_ref()
-                .map_or_else(dash, |it| words(condition_name(it))),
-            summary.version.to_string(),
-            if is_stopped {
+                .map_or_else(|| Cell::new(dash()), health_cell),
+            Cell::new(summary.version),
+            Cell::new(if is_stopped {
                 dash()
             } else {
                 summary.parallelism.to_string()
-            },
-            summary.lag_ms.map_or_else(dash, duration),
+            }),
+            Cell::new(summary.lag_ms.map_or_else(dash, duration)),
         ]);
     }
     render_named(table)
+}
+
+/// Only a terminal gets the color, and only without `NO_COLOR`.
+fn health_cell(health: &v1::ApplicationHealth) -> Cell {
+    let cell = Cell::new(words(condition_name(health)));
+    match health.condition() {
+        Condition::Unspecified | Condition::NotRunning => cell,
+        Condition::Healthy => cell.fg(Color::DarkGreen),
+        Condition::Failed | Condition::RestartLoop | Condition::CheckpointsFailing => {
+            cell.fg(Color::DarkRed)
+        }
+        _ => cell.fg(Color::DarkYellow),
+    }
 }
 
 pub fn status(response: &v1::GetApplicationResponse) -> String {
@@ -80,7 +94,7 @@ pub fn status(response: &v1::GetApplicationResponse) -> String {
         .iter()
         .map(|(key, value)| format!("{key}={value}"));
     // The health names the cause only of a restart loop, or of a failed job.
-    let is_healthy = health.condition() == v1::application_health::Condition::Healthy;
+    let is_healthy = health.condition() == Condition::Healthy;
     let last_failure =
         job.filter(|job| job.restarts > 0 && (is_healthy || health.cause.is_empty()));
     let mut fields = vec![
@@ -382,7 +396,7 @@ fn outlook(
     lines: &[String],
     effects: &[v1::StateEffect],
 ) -> String {
-    let verdict = verdict.map(crate::verdict::sentence);
+    let verdict = verdict.map(crate::output::verdict::sentence);
     let details = verdict.iter().chain(lines).map(|line| wrapped(line));
     let text = Vec::from_iter(std::iter::once(headline).chain(details)).join("\n");
     if effects.is_empty() {

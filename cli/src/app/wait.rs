@@ -12,13 +12,14 @@ use weir_proto::v1::application_operation::{Kind, Status};
 use weir_status::application as json;
 
 use super::api::{Api, LONG_POLL, is_not_found};
-use super::args::{NameArgs, WaitArgs};
+use super::args::WaitArgs;
 use super::progress::Progress;
 use super::text;
+use crate::args::NameArgs;
 use crate::args::OutputFormat;
-use crate::errors::{Interrupted, reported};
-use crate::roles::Interrupts;
-use crate::status::units::duration;
+use crate::output::errors::{Interrupted, reported};
+use crate::output::units::duration;
+use crate::process::Interrupts;
 
 /// Keeps the loop from spinning if the service answers without waiting.
 const POLL_PAUSE: Duration = Duration::from_millis(10);

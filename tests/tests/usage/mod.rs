@@ -7,6 +7,7 @@ mod chart;
 mod cli;
 mod dead_letters;
 mod diagnosis;
+mod help;
 mod job_commands;
 mod limits;
 mod live_table;

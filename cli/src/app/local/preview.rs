@@ -16,12 +16,13 @@ use weir_trial::{SinkTable, Sinks, Style};
 
 use super::sample::{End, sample};
 use super::{LocalPreview, plan_preview};
-use crate::app::args::{Overrides, duration};
+use crate::app::args::Overrides;
+use crate::args::ProgramArgs;
+use crate::args::duration;
 use crate::args::{OutputFormat, RowFormat};
-use crate::program::ProgramArgs;
-use crate::roles::Interrupts;
-use crate::sql::print_rows;
-use crate::terminal::{notice, printable};
+use crate::develop::sql::print_rows;
+use crate::output::terminal::{notice, printable};
+use crate::process::Interrupts;
 
 /// Bounds the memory for one table.
 const ROWS_MAX: u32 = 100_000;

@@ -2,18 +2,20 @@
 
 use anyhow::Context;
 use weir_common::config::Config;
+use weir_common::settings::{CLAIM_MODE, IGNORE_UNCLAIMED_STATE, JOB_NAME, RESTORE_PATH};
 use weir_proto::v1;
 use weir_session::Cluster;
 
 use super::{LocalApplication, start_cluster};
 use crate::app::args::Overrides;
 use crate::app::text::warn;
-use crate::args::RunCommand;
-use crate::program::{self, LocalProgram, ProgramArgs};
-use crate::roles::Interrupts;
-use crate::settings;
-use crate::sql::{Job, JobRunner};
-use crate::status::row_problems;
+use crate::args::settings;
+use crate::args::{ClaimMode, ProgramArgs, RunCommand};
+use crate::client::jobs::absolute;
+use crate::code::program::{self, LocalProgram};
+use crate::develop::sql::{Job, JobRunner};
+use crate::output::row_problems;
+use crate::process::Interrupts;
 
 pub async fn run(config: &Config, command: RunCommand) -> anyhow::Result<()> {
     let overrides = Overrides {
@@ -28,7 +30,7 @@ pub async fn run(config: &Config, command: RunCommand) -> anyhow::Result<()> {
     if let Some(program) = as_program(config, &application, savepoint.as_deref()).await? {
         return program::run_loaded(config, command, program).await;
     }
-    let flags = settings::parse(&crate::run::local_settings(&command)?)?;
+    let flags = settings::parse(&local_settings(&command)?)?;
     application.spec.settings.extend(flags);
     let planned = application
         .planning(config)
@@ -84,4 +86,25 @@ async fn as_program(
         .program(local.program)
         .map_err(|error| application.explain(error))?;
     Ok(Some(local))
+}
+
+/// `--set`, and the settings that other flags stand for in a local SQL job.
+pub fn local_settings(command: &RunCommand) -> anyhow::Result<Vec<String>> {
+    let recovery = |key: &str, value: &str| format!("{key}={value}");
+    let mut settings = command.settings.clone();
+    if command.from_savepoint.is_some() {
+        settings.push(recovery(
+            RESTORE_PATH.key,
+            &absolute(command.from_savepoint.clone())?,
+        ));
+    }
+    if command.allow_non_restored_state {
+        settings.push(recovery(IGNORE_UNCLAIMED_STATE.key, "true"));
+    }
+    settings.extend(command.claim_mode.map(|mode| match mode {
+        ClaimMode::NoClaim => recovery(CLAIM_MODE.key, "NO_CLAIM"),
+        ClaimMode::Claim => recovery(CLAIM_MODE.key, "CLAIM"),
+    }));
+    settings.extend(command.name.iter().map(|name| format!("{JOB_NAME}={name}")));
+    Ok(settings)
 }

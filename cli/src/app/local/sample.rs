@@ -10,8 +10,8 @@ use weir_session::running::{Event, Rows, RunningQuery};
 
 use super::start_cluster;
 use crate::app::text::warn;
-use crate::errors::of_job;
-use crate::status::row_problems;
+use crate::output::errors::of_job;
+use crate::output::row_problems;
 
 /// Why the job has stopped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -19,16 +19,17 @@ use weir_taskmanager::{FunctionHost, FunctionOptions};
 use weir_trial::{Case, CaseReport, Outcome, TestFile, Trial, json_lines, junit};
 
 use super::sample::sample;
-use super::{LocalPreview, plan_preview};
-use crate::app::args::{Overrides, duration};
+use super::{LocalPreview, plan_preview, test_files};
+use crate::app::args::Overrides;
 use crate::args::OutputFormat;
-use crate::errors;
-use crate::terminal::{notice, printable};
+use crate::args::duration;
+use crate::output::errors;
+use crate::output::terminal::{notice, printable};
 
 #[derive(Debug, Clone, Args)]
 pub struct TestArgs {
-    /// Test files (YAML).
-    #[arg(value_name = "FILE", value_hint = FilePath, required = true)]
+    /// Test files (YAML), or directories to search for *.test.yaml.
+    #[arg(value_name = "PATH", value_hint = FilePath, default_value = ".")]
     files: Vec<PathBuf>,
     /// Run only the cases whose names contain this text.
     #[arg(long, value_name = "TEXT")]
@@ -60,7 +61,7 @@ pub async fn run(config: &Config, args: TestArgs) -> anyhow::Result<()> {
         directory: tempfile::tempdir().context("cannot create a temporary directory")?,
         reports: Vec::new(),
     };
-    for path in &args.files {
+    for path in &test_files::find(&args.files)? {
         runner.run_file(path).await?;
     }
     let reports = &runner.reports;

@@ -1,4 +1,4 @@
-"""The `weir session` process, which holds the SQL session. `cli/src/session.rs` describes the protocol."""
+"""The `weir session` process, which holds the SQL session. `cli/src/develop/session.rs` describes the protocol."""
 
 from __future__ import annotations
 

@@ -26,10 +26,11 @@ pub fn list(_: &Path) -> Items {
     let mut commands = vec!["weir".to_owned()];
     while let Some(command) = commands.pop() {
         let text = help(&command).unwrap();
-        let section = text.split("Commands:\n").nth(1).unwrap_or_default();
-        // A description that wraps is indented further than the names.
-        let lines = section.lines().filter(|line| !line.starts_with("   "));
-        let names = lines.map_while(|line| line.split_whitespace().next());
+        let names = text.split("ommands:\n").skip(1).flat_map(|section| {
+            // A description that wraps is indented further than the names.
+            let lines = section.lines().filter(|line| !line.starts_with("   "));
+            lines.map_while(|line| line.split_whitespace().next())
+        });
         let names = names.filter(|name| *name != "help");
         commands.extend(names.map(|name| format!("{command} {name}")));
         for declaration in declarations(&text) {

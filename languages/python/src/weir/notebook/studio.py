@@ -33,7 +33,7 @@ _STOP_TIMEOUT = 30.0
 
 
 def main(arguments: Sequence[str]) -> None:
-    """`cli/src/studio.rs` documents and passes the arguments."""
+    """`cli/src/develop/studio.rs` documents and passes the arguments."""
     parser = argparse.ArgumentParser(prog="weir studio")
     parser.add_argument("--jobmanager", required=True)
     parser.add_argument("--start-if-absent", action="store_true")

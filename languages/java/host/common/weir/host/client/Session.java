@@ -11,7 +11,7 @@ import weir.host.library.RuntimeLibrary;
 
 /**
  * One run of a program, as the {@code weir} command has requested it. The messages are defined in
- * {@code cli/src/program/messages.rs}.
+ * {@code cli/src/code/program/messages.rs}.
  */
 final class Session {
   private final Endpoint endpoint;

@@ -17,7 +17,7 @@ import weir.host.bridge.Endpoint;
 import weir.host.bridge.Frame;
 import weir.host.client.WeirException;
 
-/** Sends results to {@code cli/src/sql/hosted/output.rs}, which prints them. */
+/** Sends results to {@code cli/src/develop/sql/hosted/output.rs}, which prints them. */
 final class Results {
   private final Endpoint output;
 

@@ -12,7 +12,7 @@ import weir.host.bridge.Endpoint;
 public final class SqlMain {
   private SqlMain() {}
 
-  /** The argument is the file that {@code cli/src/program/kinds/sql.rs} has written. */
+  /** The argument is the file that {@code cli/src/code/program/kinds/sql.rs} has written. */
   public static void main(String[] arguments) throws IOException {
     JsonNode script = new ObjectMapper().readTree(new File(arguments[0]));
     List<Statement> statements = new ArrayList<>();

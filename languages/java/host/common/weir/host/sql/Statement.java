@@ -4,7 +4,7 @@ import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.JsonNode;
 import weir.host.client.WeirException;
 
 /**
- * A statement of a script, as {@code cli/src/program/kinds/sql.rs} describes it.
+ * A statement of a script, as {@code cli/src/code/program/kinds/sql.rs} describes it.
  *
  * @param key the key of a SET statement, or else null
  */

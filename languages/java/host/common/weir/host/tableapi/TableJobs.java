@@ -30,7 +30,7 @@ import weir.host.library.NeedsFlink;
 
 /**
  * Follows a program's table operations, so that its jobs can also be given to Weir's planner. The
- * results are the {@code TableJob} of {@code cli/src/program/messages.rs}.
+ * results are the {@code TableJob} of {@code cli/src/code/program/messages.rs}.
  */
 public final class TableJobs {
   private static final ConfigOption<String> PLANNER =

@@ -1,0 +1,94 @@
+//! The processes of a cluster: run until SIGTERM or Ctrl-C. A task manager lets its jobs move away first; a second signal ends it at once.
+
+use weir_common::config::Config;
+use weir_connectors::CONNECTORS;
+use weir_jobmanager::{JobManager, JobManagerHandle};
+use weir_provisioner::process::Provisioned;
+use weir_taskmanager::{TaskManager, TaskManagerHandle};
+
+use crate::cluster::backend::ConfiguredBackend;
+use crate::cluster::gateway;
+use crate::cluster::provisioned;
+use crate::cluster::shared_host;
+use crate::process::Interrupts;
+use crate::process::metrics_http::{self, Metrics, Readiness};
+
+pub async fn job_manager(mut config: Config) -> anyhow::Result<()> {
+    let mut interrupts = Interrupts::catch()?;
+    let backend = ConfiguredBackend::open(&mut config).await?;
+    let ended = async {
+        let readiness = Readiness::default();
+        let probes = Metrics::install()?.routes(readiness.clone(), backend.children.clone());
+        if let Some(address) = config.metrics_address {
+            metrics_http::serve_routes(address, probes.clone()).await?;
+        }
+        let listener = gateway::listen(&config).await?;
+        let mut handle =
+            JobManager::start_with(config, CONNECTORS, backend.backend.clone()).await?;
+        readiness.follow(handle.readiness());
+        tracing::info!(address = %handle.address(), "job manager is up");
+        if let Some(listener) = listener {
+            return gateway::run(handle, listener, probes, &mut interrupts).await;
+        }
+        let ended = until_ended(&mut handle, &mut interrupts).await;
+        handle.shutdown().await;
+        ended
+    }
+    .await;
+    backend.shutdown().await;
+    ended
+}
+
+/// Waits until a job manager is interrupted or has failed.
+pub async fn until_ended(
+    handle: &mut JobManagerHandle,
+    interrupts: &mut Interrupts,
+) -> anyhow::Result<()> {
+    // A member that cannot write its log has to go: whoever started the process starts it again.
+    tokio::select! {
+        () = interrupts.next() => Ok(()),
+        ended = handle.wait() => ended.map_err(anyhow::Error::from),
+    }
+}
+
+pub async fn task_manager(mut config: Config) -> anyhow::Result<()> {
+    if let Some(process) = Provisioned::current() {
+        return provisioned::run(config, process).await;
+    }
+    let mut interrupts = Interrupts::catch()?;
+    let _claim = match config.taskmanager.shared_host {
+        true => Some(shared_host::claim(&mut config)?),
+        false => None,
+    };
+    let readiness = serve_metrics(&config).await?;
+    let handle = TaskManager::start(config, CONNECTORS, crate::develop::infer::on_request).await?;
+    readiness.follow(handle.readiness());
+    metrics_http::include_workers(handle.worker_metrics());
+    tracing::info!(address = %handle.address(), "task manager is up");
+    until_drained(&handle, &mut interrupts).await;
+    handle.shutdown().await;
+    Ok(())
+}
+
+/// Waits until a task manager has been told to leave and its jobs have moved.
+pub async fn until_drained(handle: &TaskManagerHandle, interrupts: &mut Interrupts) {
+    tokio::select! {
+        () = interrupts.next() => {}
+        () = handle.dismissed() => {
+            tracing::warn!("shutting down because the leader's provisioner does not know this task manager (taskmanager.instance)");
+            return;
+        }
+    }
+    tokio::select! {
+        () = handle.drain() => {}
+        () = interrupts.next() => tracing::warn!("received a second signal; shutting down without draining"),
+    }
+}
+
+async fn serve_metrics(config: &Config) -> anyhow::Result<Readiness> {
+    let readiness = Readiness::default();
+    if let Some(address) = config.metrics_address {
+        metrics_http::serve(address, readiness.clone(), None).await?;
+    }
+    Ok(readiness)
+}

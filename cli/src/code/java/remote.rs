@@ -1,0 +1,75 @@
+//! Asks a cluster about Java code, because it has the secrets, the network and the installed connectors.
+
+use std::collections::HashMap;
+use std::sync::Mutex;
+use std::time::{Duration, SystemTime};
+
+use anyhow::Context;
+use weir_common::problem::Problem;
+use weir_jobmanager::meta::version::CLUSTER_VERSION_3;
+use weir_proto::v1::{self, java_answer::Result as Answer};
+use weir_session::Cluster;
+
+use super::lock;
+use crate::code::files::{Files, upload};
+
+/// The cluster keeps an upload for longer than this.
+const UPLOAD_LIFETIME: Duration = Duration::from_secs(600);
+
+#[derive(Debug)]
+pub struct Remote {
+    cluster: Cluster,
+    /// By hash. Unlike an `Instant`, the time advances while a laptop sleeps.
+    uploaded: Mutex<HashMap<String, SystemTime>>,
+}
+
+/// Whether the cluster runs Java code in native jobs.
+pub async fn is_supported(cluster: &Cluster) -> anyhow::Result<bool> {
+    Ok(cluster.describe().await?.cluster_version >= CLUSTER_VERSION_3)
+}
+
+impl Remote {
+    pub fn new(cluster: &Cluster) -> Self {
+        Self {
+            cluster: Cluster::new(cluster.client.clone()),
+            uploaded: Mutex::default(),
+        }
+    }
+
+    pub async fn upload(&self, files: &Files, jars: &[v1::Artifact]) -> anyhow::Result<()> {
+        for jar in jars {
+            let age = lock(&self.uploaded)
+                .get(&jar.sha256)
+                .and_then(|time| time.elapsed().ok());
+            if age.is_none_or(|age| age > UPLOAD_LIFETIME) {
+                upload(&self.cluster.client, files, jar).await?;
+                lock(&self.uploaded).insert(jar.sha256.clone(), SystemTime::now());
+            }
+        }
+        Ok(())
+    }
+
+    pub async fn ask(
+        &self,
+        question: v1::JavaQuestion,
+        files: &Files,
+        profile: String,
+    ) -> anyhow::Result<v1::JavaAnswer> {
+        if !is_supported(&self.cluster).await? {
+            let reason =
+                format!("Java code in a native job requires cluster version {CLUSTER_VERSION_3}");
+            return Ok(v1::JavaAnswer {
+                result: Some(Answer::NeedsFlink(reason)),
+                ..Default::default()
+            });
+        }
+        if let Some(environment) = &question.environment {
+            self.upload(files, &environment.jars).await?;
+        }
+        let question = Some(question);
+        let request = v1::InspectJavaRequest { question, profile };
+        let response = self.cluster.client.programs().inspect_java(request).await;
+        let answer = response.map_err(Problem::from)?.into_inner().answer;
+        answer.context("the job manager returned no answer")
+    }
+}

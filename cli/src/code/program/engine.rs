@@ -1,0 +1,150 @@
+//! Chooses between Weir's and Flink's operators for a program's job, and tells the user why.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use anyhow::{anyhow, bail};
+use serde_json::json;
+use weir_common::settings::PLANNER;
+use weir_proto::v1;
+use weir_sql::SqlError;
+use weir_sql::java::JavaResolver;
+
+use super::launch::Launched;
+use super::messages::{Explanation, JobDescription};
+use super::session::Reply;
+use super::table::TablePlanner;
+use crate::code::java::Resolver;
+
+pub const HOSTED_STATE: &str = "it starts from state that only Flink's operators can read";
+
+pub enum Engine {
+    Native(Box<v1::JobGraph>),
+    Hosted { warning: Option<String> },
+}
+
+pub fn hosting_warning(reason: &str) -> String {
+    format!("the job runs on Flink's operators, not natively: {reason}")
+}
+
+/// `local`: the job runs in this process.
+pub async fn choose(
+    program: &Launched,
+    job: &JobDescription,
+    local: bool,
+) -> anyhow::Result<Engine> {
+    let Some(table) = &job.table else {
+        return Ok(Engine::Hosted { warning: None });
+    };
+    if !table.requested {
+        return Ok(Engine::Hosted {
+            warning: advice(program, job).await,
+        });
+    }
+    let migrates = job
+        .restore
+        .as_ref()
+        .is_some_and(|restore| restore.flink_checkpoint_id.is_some());
+    let planned = if migrates || program.native.has_hosted_state {
+        Err(anyhow!(HOSTED_STATE))
+    } else {
+        plan(program, job, resolver(program), local, TablePlanner::graph).await
+    };
+    match planned {
+        Ok(graph) => Ok(Engine::Native(Box::new(graph))),
+        Err(reason) if program.native.has_native_state => bail!(
+            "the application's state is native, but the job needs Flink's operators, which cannot \
+             read it: {reason:#}; change the program, or start it without state"
+        ),
+        Err(reason) => Ok(Engine::Hosted {
+            warning: Some(hosting_warning(&format!("{reason:#}"))),
+        }),
+    }
+}
+
+/// Answers [`Request::Explain`](super::messages::Request::Explain).
+pub async fn explain(program: &Launched, request: Explanation) -> Reply {
+    let job = JobDescription {
+        table: Some(request.table),
+        jars: request.jars,
+        ..Default::default()
+    };
+    let planned = if program.native.has_hosted_state {
+        Err(anyhow!(HOSTED_STATE))
+    } else {
+        plan(
+            program,
+            &job,
+            resolver(program),
+            false,
+            TablePlanner::explain,
+        )
+        .await
+    };
+    let text = match planned {
+        Ok(plan) => format!("== Engine ==\nNative\n\n{plan}"),
+        Err(reason) => format!("== Engine ==\nHosted: {reason:#}\n\n{}", request.flink_plan),
+    };
+    json!({"text": text}).into()
+}
+
+/// For a job that has not asked for Weir's planner, but qualifies.
+async fn advice(program: &Launched, job: &JobDescription) -> Option<String> {
+    let java = Arc::new(NoJvm::default());
+    let verdict = match plan(program, job, java.clone(), false, TablePlanner::graph).await {
+        Ok(_) => "qualifies",
+        Err(_) if java.was_needed.load(Ordering::Relaxed) => "may qualify",
+        Err(_) => return None,
+    };
+    Some(format!(
+        "the program {verdict} for the faster native engine, which cannot exchange state with \
+         Flink; set '{PLANNER}' to 'weir' to use it, or to 'flink' to hide this message"
+    ))
+}
+
+fn resolver(program: &Launched) -> Arc<dyn JavaResolver> {
+    let resolver = Resolver::new(&program.config, program.flink_version());
+    Arc::new(resolver.with_files(program.files.borrow().clone()))
+}
+
+async fn plan<T: Send + 'static>(
+    program: &Launched,
+    job: &JobDescription,
+    java: Arc<dyn JavaResolver>,
+    local: bool,
+    work: fn(&TablePlanner) -> anyhow::Result<T>,
+) -> anyhow::Result<T> {
+    let mut defaults = program.settings.clone();
+    defaults.extend(program.native.defaults.clone());
+    let planner = TablePlanner {
+        job: job.clone(),
+        defaults,
+        jars: program.paths(&job.jars)?,
+        java,
+        local,
+    };
+    tokio::task::spawn_blocking(move || weir_sql::with_large_stack(|| work(&planner))).await??
+}
+
+/// Stops the planner where it would need a JVM.
+#[derive(Debug, Default)]
+pub struct NoJvm {
+    was_needed: AtomicBool,
+}
+
+impl NoJvm {
+    fn refuse<T>(&self) -> weir_sql::Result<T> {
+        self.was_needed.store(true, Ordering::Relaxed);
+        Err(SqlError::new("the job needs Java"))
+    }
+}
+
+impl JavaResolver for NoJvm {
+    fn jar(&self, _: &str) -> weir_sql::Result<v1::Artifact> {
+        self.refuse()
+    }
+
+    fn ask(&self, _: &v1::JavaQuestion) -> weir_sql::Result<v1::JavaAnswer> {
+        self.refuse()
+    }
+}

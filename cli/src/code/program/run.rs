@@ -1,0 +1,208 @@
+//! Runs a program from its start to the end of its jobs.
+
+use anyhow::{anyhow, bail};
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use weir_common::config::Config;
+use weir_common::settings::{JOB_NAME, PARALLELISM};
+use weir_proto::v1::{JobState, program::Kind};
+
+use super::cluster::{Cluster, RunOptions, Target};
+use super::launch::{Launched, Mode};
+use super::messages::Request;
+use super::session::{Call, Reply, Session};
+use super::watch::headline;
+use super::{LocalProgram, settings};
+use crate::output::errors::Interrupted;
+use crate::output::terminal::notice;
+use crate::process::Interrupts;
+
+/// Why the command stops answering the program.
+enum End {
+    /// `main()` has returned, and the jobs have ended if the command waits for them.
+    Completed,
+    Failed(anyhow::Error),
+    Exited {
+        caller: String,
+    },
+    Interrupted,
+}
+
+/// Calls the program's `main()`, and runs its jobs on the target.
+pub async fn run(
+    config: &Config,
+    program: LocalProgram,
+    mut target: Target<'_>,
+    mut options: RunOptions,
+    interrupts: &mut Interrupts,
+) -> anyhow::Result<()> {
+    options.wait |= target.embedded.is_some();
+    let expects_job = program.program.kind() != Kind::Sql;
+    let (launched, mut session) = tokio::select! {
+        started = start(config, program, &mut target, &options) => started?,
+        () = interrupts.next() => bail!(Interrupted("interrupted before the program was started")),
+    };
+    let cluster = Cluster::new(config, &launched, target, &options);
+    let end = serve(&mut session, &cluster, interrupts).await;
+    tokio::select! {
+        concluded = conclude(end, &cluster, expects_job) => concluded,
+        () = interrupts.next() => bail!(Interrupted("interrupted")),
+    }
+}
+
+async fn start(
+    config: &Config,
+    mut local: LocalProgram,
+    target: &mut Target<'_>,
+    options: &RunOptions,
+) -> anyhow::Result<(Launched, Session)> {
+    let defaults = match target.embedded {
+        Some(_) => config.job_defaults.clone(),
+        None => target.client.job_defaults().await?,
+    };
+    let parallelism = options
+        .parallelism
+        .map(|it| (PARALLELISM.key.to_owned(), it.to_string()));
+    let name = options.name.clone().map(|it| (JOB_NAME.key.to_owned(), it));
+    let own = std::mem::take(&mut local.program.settings);
+    let layers = defaults
+        .into_iter()
+        .chain(parallelism)
+        .chain(own)
+        .chain(name);
+    local.program.settings = settings::merge(layers);
+    let mode = if options.wait {
+        Mode::Attached
+    } else {
+        Mode::Detached
+    };
+    Launched::start(config, local, mode).await
+}
+
+/// Answers the program's requests, which may come from several threads at once.
+async fn serve(session: &mut Session, cluster: &Cluster<'_>, interrupts: &mut Interrupts) -> End {
+    let mut answers = FuturesUnordered::new();
+    let mut main_returned = false;
+    let mut jobs_ended = std::pin::pin!(cluster.jobs.wait_for_all());
+    let end = loop {
+        let call = tokio::select! {
+            call = session.next() => call,
+            Some(()) = answers.next() => continue,
+            ended = &mut jobs_ended, if main_returned => break ended.map_or_else(End::Failed, |()| End::Completed),
+            () = interrupts.next() => break End::Interrupted,
+        };
+        let Call {
+            request,
+            payloads,
+            replier,
+        } = match call {
+            Ok(call) => call,
+            Err(error) => break End::Failed(error),
+        };
+        let end = match request {
+            Request::Ended {
+                failure: Some(failure),
+            } => Some(End::Failed(anyhow!(failure))),
+            Request::Ended { failure: None } => (!cluster.options.wait).then_some(End::Completed),
+            Request::Exit { caller } => Some(End::Exited { caller }),
+            request => {
+                answers.push(async move { replier.send(cluster.answer(request, payloads).await) });
+                continue;
+            }
+        };
+        replier.send(Ok(Reply::default()));
+        match end {
+            Some(end) => break end,
+            None => main_returned = true,
+        }
+    };
+    if matches!(end, End::Interrupted | End::Exited { .. }) {
+        // A failed call would make main() report an error that is only a consequence.
+        std::mem::forget(answers);
+    }
+    end
+}
+
+async fn conclude(end: End, cluster: &Cluster<'_>, expects_job: bool) -> anyhow::Result<()> {
+    let name = &cluster.program.name;
+    let no_job = cluster.jobs.all().is_empty();
+    match end {
+        End::Completed if no_job && expects_job => {
+            notice(&format!(
+                "warning: {name} has ended without submitting a job; does it call execute()?"
+            ));
+            Ok(())
+        }
+        End::Completed => {
+            report_caught_failures(cluster);
+            Ok(())
+        }
+        End::Failed(error) => {
+            release_jobs(cluster, cluster.local).await.ok();
+            Err(error)
+        }
+        End::Exited { caller } if no_job => bail!(
+            "{name} called System.exit() at {caller} before it submitted a job; check its \
+             arguments, its runtime properties and its output"
+        ),
+        End::Exited { caller } => {
+            if cluster.options.wait {
+                if release_jobs(cluster, cluster.local).await? > 0 {
+                    bail!(
+                        "{name} called System.exit() at {caller} while a job was running; throw \
+                         an exception or return instead"
+                    );
+                }
+                cluster.jobs.wait_for_all().await?;
+            }
+            report_caught_failures(cluster);
+            notice(&format!(
+                "warning: {name} called System.exit() at {caller}, which sets the exit status"
+            ));
+            Ok(())
+        }
+        End::Interrupted => {
+            let cancel = cluster.local || !cluster.options.keep_on_interrupt;
+            bail!(Interrupted(match release_jobs(cluster, cancel).await? {
+                1 if cancel => "interrupted; the job was cancelled",
+                2.. if cancel => "interrupted; the jobs were cancelled",
+                _ => "interrupted",
+            }))
+        }
+    }
+}
+
+/// As on Flink, a failure that `main()` has caught does not fail the command.
+fn report_caught_failures(cluster: &Cluster<'_>) {
+    for job in cluster.jobs.all().iter().filter(|_| !cluster.options.quiet) {
+        if let Some(end) = job
+            .end
+            .as_ref()
+            .filter(|end| end.state() == JobState::Failed)
+        {
+            let (label, cause) = (job.label(), headline(&end.error));
+            notice(&format!(
+                "warning: {label} failed, and the program has continued: {cause}"
+            ));
+        }
+    }
+}
+
+/// Cancels the jobs that still run, or says that they keep running. Returns their number.
+async fn release_jobs(cluster: &Cluster<'_>, cancel: bool) -> anyhow::Result<usize> {
+    let running = cluster.jobs.running().await?;
+    for job in &running {
+        if !cancel {
+            notice(&format!(
+                "Job {} ({}) keeps running on the cluster.",
+                job.id, job.name
+            ));
+        } else if let Err(error) = cluster.jobs.client.cancel(&job.id).await {
+            notice(&format!(
+                "warning: cannot cancel {}: {error:#}",
+                job.label()
+            ));
+        }
+    }
+    Ok(running.len())
+}

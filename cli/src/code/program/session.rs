@@ -1,0 +1,166 @@
+//! The connection to a program's `main()`, which runs on a thread of the JVM in this process.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Condvar, Mutex, PoisonError};
+
+use anyhow::{Context, anyhow};
+use bytes::Bytes;
+use serde_json::{Value, json};
+use tokio::sync::{mpsc, oneshot};
+use weir_flink::Runtime;
+use weir_jvm::{Endpoint, Frame, Jvm, JvmError};
+
+use super::messages::{Launch, Request};
+use crate::output::errors;
+
+const QUEUED_CALLS: usize = 64;
+static HAS_RUN_A_PROGRAM: AtomicBool = AtomicBool::new(false);
+
+/// A request from Java, whose thread waits for the reply.
+pub struct Call {
+    pub request: Request,
+    pub payloads: Vec<Bytes>,
+    pub replier: Replier,
+}
+
+#[derive(Debug, Default)]
+pub struct Reply {
+    pub header: Value,
+    pub payloads: Vec<Bytes>,
+}
+
+impl From<Value> for Reply {
+    fn from(header: Value) -> Self {
+        Self {
+            header,
+            payloads: Vec::new(),
+        }
+    }
+}
+
+pub struct Replier(oneshot::Sender<Reply>);
+
+impl Replier {
+    pub fn send(self, result: anyhow::Result<Reply>) {
+        let reply =
+            result.unwrap_or_else(|error| json!({"refused": errors::message(&error)}).into());
+        // Java's thread waits until it has a reply.
+        self.0.send(reply).ok();
+    }
+}
+
+/// Dropping it fails Java's pending and later calls.
+pub struct Session {
+    calls: mpsc::Receiver<Call>,
+    returned: oneshot::Receiver<Result<(), JvmError>>,
+    port: Arc<Port>,
+}
+
+struct Port {
+    launch: Launch,
+    calls: mpsc::Sender<Call>,
+    closed: (Mutex<bool>, Condvar),
+}
+
+impl Session {
+    /// Starts the JVM if necessary, and calls `main()`.
+    pub async fn start(runtime: Arc<Runtime>, launch: Launch) -> anyhow::Result<Self> {
+        let start = move || Jvm::start(runtime.libjvm(), &runtime.options);
+        let jvm = match tokio::task::spawn_blocking(start).await? {
+            Err(JvmError::AlreadyStarted) => anyhow::bail!(
+                "this process has already loaded another Flink version; start a new command"
+            ),
+            started => started?,
+        };
+        HAS_RUN_A_PROGRAM.store(true, Ordering::Relaxed);
+        let (sender, calls) = mpsc::channel(QUEUED_CALLS);
+        let port = Arc::new(Port {
+            launch,
+            calls: sender,
+            closed: Default::default(),
+        });
+        let (report, returned) = oneshot::channel();
+        let endpoint = port.clone();
+        // Not a task of the runtime, whose shutdown would wait for a main() that never returns.
+        std::thread::Builder::new()
+            .name("weir-program".to_owned())
+            .spawn(move || {
+                report
+                    .send(jvm.run("weir.host.client.Launcher", endpoint))
+                    .ok()
+            })
+            .context("cannot start a thread")?;
+        Ok(Self {
+            calls,
+            returned,
+            port,
+        })
+    }
+
+    /// Cancel-safe. Must not be called again after an error.
+    pub async fn next(&mut self) -> anyhow::Result<Call> {
+        tokio::select! {
+            Some(call) = self.calls.recv() => Ok(call),
+            returned = &mut self.returned => Err(match returned {
+                Ok(Err(error)) => error.into(),
+                _ => anyhow!("the program's thread has ended unexpectedly"),
+            }),
+        }
+    }
+}
+
+impl Drop for Session {
+    fn drop(&mut self) {
+        let (closed, changed) = &self.port.closed;
+        *closed.lock().unwrap_or_else(PoisonError::into_inner) = true;
+        changed.notify_all();
+    }
+}
+
+impl Endpoint for Port {
+    fn next(&self) -> Option<Frame> {
+        let (closed, changed) = &self.closed;
+        let closed = closed.lock().unwrap_or_else(PoisonError::into_inner);
+        drop(changed.wait_while(closed, |closed| !*closed));
+        None
+    }
+
+    fn call(&self, frame: Frame) -> weir_dataflow::Result<Frame> {
+        let request = match frame.parse()? {
+            Request::Launch => return Frame::new(&self.launch, Vec::new()),
+            request => request,
+        };
+        let (replier, replied) = oneshot::channel();
+        let call = Call {
+            request,
+            payloads: frame.payloads,
+            replier: Replier(replier),
+        };
+        let sent = self.calls.blocking_send(call).ok();
+        let reply = sent.and_then(|()| replied.blocking_recv().ok());
+        let reply =
+            reply.unwrap_or_else(|| json!({"refused": "the weir command is ending"}).into());
+        Frame::new(&reply.header, reply.payloads)
+    }
+}
+
+/// If this process has run a program, ends it through the JVM, which runs the shutdown hooks. Otherwise returns.
+pub fn exit_through_jvm(code: u8) {
+    struct ExitCode(u8);
+
+    impl Endpoint for ExitCode {
+        fn next(&self) -> Option<Frame> {
+            None
+        }
+
+        fn call(&self, _: Frame) -> weir_dataflow::Result<Frame> {
+            Frame::new(&json!({"code": self.0}), Vec::new())
+        }
+    }
+
+    if let Some(jvm) = Jvm::current().filter(|_| HAS_RUN_A_PROGRAM.load(Ordering::Relaxed))
+        && let Err(error) = jvm.run("weir.host.client.JvmExit", Arc::new(ExitCode(code)))
+    {
+        tracing::warn!("the JVM's shutdown hooks did not run: {error}");
+    }
+}

@@ -1,0 +1,245 @@
+//! The help: commands in groups, and examples. clap has no headings for subcommands.
+
+use clap::builder::{StyledStr, Styles};
+use clap::error::{ContextKind, ContextValue, ErrorKind};
+use clap::{Command, CommandFactory as _, Subcommand as _};
+
+use super::Cli;
+use crate::app::AppCommand;
+use crate::cluster::ClusterAction;
+use crate::job::JobAction;
+
+/// A heading, and the names of its commands separated by spaces.
+type Group = (&'static str, &'static str);
+
+const GROUPS: &[Group] = &[
+    ("Application commands", "serve app test"),
+    ("Development commands", "sql infer studio flink"),
+    ("Other commands", "job cluster completions"),
+];
+
+const APP_GROUPS: &[Group] = &[
+    (
+        "Deployment commands",
+        "preview diff deploy rollback history show import",
+    ),
+    (
+        "Inspection commands",
+        "list status logs sample state stacks",
+    ),
+    ("Control commands", "start stop rescale tag delete"),
+    (
+        "Snapshot commands",
+        "snapshot snapshots standalone-snapshots export-snapshot delete-snapshot",
+    ),
+    (
+        "Repair commands",
+        "skip-record reset-event-time cancel-backfill",
+    ),
+];
+
+/// By the path of a command: its arguments, and what they do.
+const EXAMPLES: &[(&str, &[(&str, &str)])] = &[
+    (
+        "",
+        &[
+            ("serve", "Start the service"),
+            (
+                "app deploy orders.sql",
+                "Create or update the application 'orders'",
+            ),
+            ("app status orders", "See how it is doing"),
+            ("app rollback orders", "Undo the last update"),
+        ],
+    ),
+    (
+        "app",
+        &[
+            ("preview orders.sql", "See its output before you deploy it"),
+            ("deploy orders.sql", "Create or update it"),
+            ("logs orders --follow", "Watch it run"),
+            ("stop orders", "Stop it, and keep its state"),
+        ],
+    ),
+    (
+        "app deploy",
+        &[
+            ("orders.sql", "Deploy a script as 'orders'"),
+            (
+                "orders.yaml --dry-run",
+                "Check an update, and change nothing",
+            ),
+            ("orders.sql --backfill", "Rebuild the state from the input"),
+            ("orders.jar", "Deploy a Flink program"),
+        ],
+    ),
+    (
+        "app rollback",
+        &[
+            ("orders", "Return to the last good version"),
+            ("orders --to 3 --dry-run", "Check a return to version 3"),
+        ],
+    ),
+    (
+        "app start",
+        &[
+            ("orders", "Continue where it stopped"),
+            ("orders --from-snapshot monday", "Go back to a snapshot"),
+        ],
+    ),
+    (
+        "test",
+        &[
+            ("", "Run all tests below this directory"),
+            ("orders.test.yaml --case late", "Run some cases of one file"),
+        ],
+    ),
+    (
+        "sql",
+        &[
+            ("", "Open a prompt"),
+            ("report.sql --format csv", "Run a script, and print CSV"),
+            (
+                "--jobmanager localhost:6123",
+                "Use a service and its catalog",
+            ),
+        ],
+    ),
+    (
+        "infer",
+        &[
+            ("orders.json", "A local file"),
+            ("s3://bucket/orders", "The files below a prefix"),
+        ],
+    ),
+    (
+        "job",
+        &[
+            ("run report.sql --local", "Run a script in this process"),
+            ("run orders.sql --name orders", "Submit it to a cluster"),
+            ("stop orders", "Stop it with a savepoint"),
+        ],
+    ),
+    (
+        "cluster",
+        &[
+            ("jobmanager --config weir.yaml", "Start a job manager"),
+            ("taskmanager list", "List the task managers"),
+            ("recover --dry-run", "List what can be recovered"),
+        ],
+    ),
+];
+
+/// The command line as the help shows it.
+pub fn command() -> Command {
+    let root = without_ungrouped().mut_subcommand("app", |app| grouped(app, APP_GROUPS));
+    with_examples(grouped(root, GROUPS), "")
+}
+
+/// The ungrouped spellings keep working, but are not offered.
+pub fn without_ungrouped() -> Command {
+    Cli::command().mut_subcommands(|command| {
+        let name = command.get_name();
+        if JobAction::has_subcommand(name) || ClusterAction::has_subcommand(name) {
+            command.hide(true)
+        } else {
+            command
+        }
+    })
+}
+
+fn heading(title: &str) -> String {
+    let style = *Styles::default().get_header();
+    format!("{style}{title}:{style:#}\n")
+}
+
+fn grouped(parent: Command, groups: &[Group]) -> Command {
+    let mut template = "{about-with-newline}\n{usage-heading} {usage}\n\n".to_owned();
+    for (title, names) in groups {
+        let members = names
+            .split(' ')
+            .filter_map(|name| parent.find_subcommand(name));
+        let members = (0..)
+            .zip(members)
+            .map(|(order, member)| member.clone().display_order(order));
+        let list = Command::new("group")
+            .disable_help_subcommand(true)
+            .subcommands(members)
+            .help_template("{subcommands}")
+            .render_help();
+        template += &format!("{}{}\n", heading(title), list.ansi());
+    }
+    template += &format!("{}{{options}}{{after-help}}", heading("Options"));
+    parent.help_template(template)
+}
+
+fn command_line(path: &str, arguments: &str) -> String {
+    let words = ["weir", path, arguments].into_iter();
+    Vec::from_iter(words.filter(|word| !word.is_empty())).join(" ")
+}
+
+fn with_examples(command: Command, path: &str) -> Command {
+    let command = command.mut_subcommands(|child| {
+        let path = format!("{path} {}", child.get_name());
+        with_examples(child, path.trim_start())
+    });
+    let Some((_, examples)) = EXAMPLES.iter().find(|(known, _)| *known == path) else {
+        return command;
+    };
+    let lines = examples
+        .iter()
+        .map(|(arguments, _)| command_line(path, arguments));
+    let width = lines.clone().map(|line| line.len()).max().unwrap_or(0);
+    let mut text = heading("Examples");
+    for (line, (_, purpose)) in lines.zip(*examples) {
+        text += &format!("  {line:width$}  # {purpose}\n");
+    }
+    command.after_help(text)
+}
+
+/// Points from `weir deploy` to `weir app deploy`.
+pub fn with_application_hint(mut error: clap::Error) -> clap::Error {
+    if error.kind() == ErrorKind::InvalidSubcommand
+        && let Some(ContextValue::String(name)) = error.get(ContextKind::InvalidSubcommand)
+        && AppCommand::has_subcommand(name)
+    {
+        let hint = StyledStr::from(format!("for an application, run 'weir app {name}'"));
+        error.remove(ContextKind::SuggestedSubcommand);
+        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![hint]));
+    }
+    error
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn assert_grouped(parent: &Command, groups: &[Group]) {
+        let visible = parent
+            .get_subcommands()
+            .filter(|child| !child.is_hide_set());
+        let mut visible = Vec::from_iter(visible.map(Command::get_name));
+        let mut listed = Vec::from_iter(groups.iter().flat_map(|(_, names)| names.split(' ')));
+        visible.sort_unstable();
+        listed.sort_unstable();
+        assert_eq!(listed, visible);
+    }
+
+    #[test]
+    fn every_visible_command_is_in_one_group() {
+        let root = command();
+        assert_grouped(&root, GROUPS);
+        assert_grouped(root.find_subcommand("app").unwrap(), APP_GROUPS);
+    }
+
+    #[test]
+    fn every_example_is_valid() {
+        for (path, examples) in EXAMPLES {
+            for (arguments, _) in *examples {
+                let line = command_line(path, arguments);
+                let parsed = command().try_get_matches_from(line.split(' '));
+                assert!(parsed.is_ok(), "{line}: {parsed:?}");
+            }
+        }
+    }
+}

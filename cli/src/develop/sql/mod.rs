@@ -1,0 +1,279 @@
+//! `weir sql`: sets up the cluster and the session, then runs a script or the prompt.
+
+mod background;
+mod cells;
+mod completion;
+mod history;
+pub mod hosted;
+mod job;
+mod layout;
+mod progress;
+mod prompt;
+mod render;
+mod shell;
+mod view;
+
+use std::io::{IsTerminal, Read};
+use std::path::Path;
+use std::sync::Arc;
+
+use anyhow::Context;
+use weir_common::config::Config;
+use weir_common::settings::{DML_SYNC, PARALLELISM, SAVEPOINT_DIRECTORY};
+use weir_connectors::CONNECTORS;
+use weir_session::{CatalogCopy, Cluster};
+use weir_sql::{Session, SessionDefaults};
+
+use crate::args::SqlCommand;
+use crate::args::settings;
+use crate::client;
+use crate::client::embedded::EmbeddedCluster;
+use crate::code::java;
+use crate::code::python::{Packer, Resolver};
+use crate::output::errors::Interrupted;
+use crate::output::terminal::{notice, printable};
+use crate::process::Interrupts;
+use background::BackgroundJobs;
+pub use job::{Job, JobRunner};
+pub use render::{Display, Renderer, print_rows};
+pub use shell::SqlShell;
+
+/// The statements to run, read before anything starts.
+struct Input<'a> {
+    init: Vec<(&'a Path, String)>,
+    /// `None`: a prompt.
+    script: Option<String>,
+}
+
+impl Input<'_> {
+    /// The init files and the script as one text. `None` for a prompt.
+    fn whole_script(&self) -> Option<String> {
+        let init = self.init.iter().map(|(_, text)| format!("{text}\n;"));
+        Some(init.chain([self.script.clone()?]).collect())
+    }
+}
+
+/// The command.
+pub async fn run(config: Config, command: SqlCommand) -> anyhow::Result<()> {
+    run_observed(config, command, |_| {}).await
+}
+
+/// `observe` sees the embedded cluster, if there is one, before its first job.
+pub async fn run_observed(
+    mut config: Config,
+    command: SqlCommand,
+    observe: impl FnOnce(&EmbeddedCluster),
+) -> anyhow::Result<()> {
+    let input = read_input(&command)?;
+    let interrupts = Interrupts::catch()?;
+    let embedded = start_embedded(&mut config, &command).await?;
+    if let Some(embedded) = &embedded {
+        observe(embedded);
+        if input.script.is_none() && !command.quiet {
+            mention_service();
+        }
+    }
+    let result = run_on(config, &command, &input, embedded.as_ref(), interrupts).await;
+    if let Some(embedded) = embedded {
+        embedded.shutdown().await;
+    }
+    result
+}
+
+/// Unlike other commands, `weir sql` does not use the variable, because scripts rely on its embedded cluster.
+fn mention_service() {
+    if let Ok(address) = std::env::var("WEIR_JOBMANAGER_ADDRESS") {
+        notice(&format!(
+            "This session runs locally. For the service and its catalog, run `weir sql --jobmanager {}`.",
+            printable(&address)
+        ));
+    }
+}
+
+async fn run_on(
+    mut config: Config,
+    command: &SqlCommand,
+    input: &Input<'_>,
+    embedded: Option<&EmbeddedCluster>,
+    mut interrupts: Interrupts,
+) -> anyhow::Result<()> {
+    let java = java_resolver(&config, command)?;
+    if let Some(text) = input.whole_script() {
+        let client = connect(&mut config, command, embedded)?;
+        let (files, properties) = (
+            script_files(command),
+            crate::args::property_flags(&command.property)?,
+        );
+        let mut script = hosted::Script::of_command(&config, &text, &files, &command.settings)?;
+        script.properties = properties.as_ref();
+        let venue = match embedded {
+            Some(_) => hosted::Venue::Local(&config),
+            None => hosted::Venue::Session(&config, &client),
+        };
+        let found = tokio::select! {
+            found = script.hosted(venue, Some(&java)) => found?,
+            () = interrupts.next() => anyhow::bail!(Interrupted("interrupted while waiting for the shared catalog")),
+        };
+        if let Some(found) = found {
+            anyhow::ensure!(
+                command.property.is_empty(),
+                "{}; pass --property to `weir run --local` instead",
+                found.warning
+            );
+            return hosted::run(&config, command, found, (client, embedded), interrupts).await;
+        }
+    }
+    let interactive = input.script.is_none();
+    let mut shell = open_shell(config, command, interactive, embedded, java, interrupts).await?;
+    let ran = run_input(&mut shell, input).await;
+    let savepoints = embedded.map(EmbeddedCluster::savepoint_directory);
+    let closed = close_shell(&mut shell, savepoints.as_deref()).await;
+    ran.and(closed)
+}
+
+fn script_files(command: &SqlCommand) -> Vec<&Path> {
+    let files = command.file.iter().chain(&command.init);
+    files.map(AsRef::as_ref).collect()
+}
+
+pub fn java_resolver(config: &Config, command: &SqlCommand) -> anyhow::Result<Arc<java::Resolver>> {
+    let mut resolver = java::Resolver::new(config, command.flink.as_deref().unwrap_or_default());
+    if !command.jobmanager.is_empty() {
+        resolver = resolver.on_cluster(&client::connect(config, &command.jobmanager)?);
+    }
+    Ok(Arc::new(
+        resolver.beside(&script_files(command)).interruptible(),
+    ))
+}
+
+fn connect(
+    config: &mut Config,
+    command: &SqlCommand,
+    embedded: Option<&EmbeddedCluster>,
+) -> anyhow::Result<Cluster> {
+    match embedded {
+        Some(cluster) => cluster.connect(config),
+        None => client::connect(config, &command.jobmanager),
+    }
+}
+
+/// Starts the embedded cluster, unless the command names job managers.
+pub async fn start_embedded(
+    config: &mut Config,
+    command: &SqlCommand,
+) -> anyhow::Result<Option<EmbeddedCluster>> {
+    if !command.jobmanager.is_empty() {
+        return Ok(None);
+    }
+    // The embedded cluster runs for one user with that user's rights.
+    config.local_paths.allowed = None;
+    let started = EmbeddedCluster::start(config, command.parallelism.unwrap_or(1)).await;
+    started
+        .map(Some)
+        .context("cannot start the embedded cluster")
+}
+
+fn read_input(command: &SqlCommand) -> anyhow::Result<Input<'_>> {
+    let read = |kind: &str, path: &Path| {
+        weir_common::text::read(path)
+            .with_context(|| format!("cannot read the {kind} {}", path.display()))
+    };
+    let mut init = Vec::new();
+    for path in &command.init {
+        init.push((path.as_path(), read("init file", path)?));
+    }
+    let script = match (&command.execute, &command.file) {
+        (Some(statements), _) => Some(statements.clone()),
+        (None, Some(path)) => Some(read("script", path)?),
+        (None, None) if std::io::stdin().is_terminal() => None,
+        (None, None) => {
+            let mut bytes = Vec::new();
+            let read = std::io::stdin().read_to_end(&mut bytes);
+            let text = read.and_then(|_| weir_common::text::decode(&bytes));
+            Some(text.context("cannot read the script from standard input")?)
+        }
+    };
+    Ok(Input { init, script })
+}
+
+pub async fn open_shell(
+    mut config: Config,
+    command: &SqlCommand,
+    interactive: bool,
+    embedded: Option<&EmbeddedCluster>,
+    java: Arc<java::Resolver>,
+    interrupts: Interrupts,
+) -> anyhow::Result<SqlShell> {
+    let flags = settings::parse(&command.settings)?;
+    let mut runner = JobRunner {
+        client: connect(&mut config, command, embedded)?,
+        interrupts,
+        quiet: command.quiet,
+    };
+    runner.client.jars = Some(java.clone());
+    let packer = Packer::new(&config, script_files(command));
+    let mut of_cluster = runner.cluster_defaults().await?;
+    if command.parallelism.is_some() {
+        of_cluster.remove(PARALLELISM.key);
+    } else {
+        let parallelism = of_cluster.entry(PARALLELISM.key.to_owned());
+        parallelism.or_insert_with(|| "1".to_owned());
+    }
+    let mut options = settings::merged(of_cluster, config.job_defaults);
+    if !interactive {
+        // A shared configuration file must not make existing scripts skip waiting for their jobs.
+        options.retain(|key, value| key != DML_SYNC.key || value.eq_ignore_ascii_case("true"));
+    }
+    let mut session = Session::new(SessionDefaults {
+        connectors: CONNECTORS,
+        default_parallelism: command.parallelism.unwrap_or(0),
+        options: settings::merged(options, flags),
+    })?;
+    session.set_python_resolver(Arc::new(Resolver::new(packer)));
+    session.use_java(java.clone());
+    Ok(SqlShell {
+        session,
+        java,
+        catalog: embedded.is_none().then(CatalogCopy::default),
+        runner,
+        format: command.format,
+        result: command.result,
+        interactive,
+        properties: crate::args::property_flags(&command.property)?,
+        detached: BackgroundJobs::default(),
+        attached: BackgroundJobs::default(),
+    })
+}
+
+async fn run_input(shell: &mut SqlShell, input: &Input<'_>) -> anyhow::Result<()> {
+    for (path, statements) in &input.init {
+        let ran = shell.run_statements(statements).await;
+        ran.with_context(|| format!("init file {}", path.display()))?;
+    }
+    let Some(script) = &input.script else {
+        shell.load_catalog().await?;
+        return prompt::run(shell).await;
+    };
+    shell.run_statements(script).await?;
+    shell.attached.wait(&mut shell.runner).await
+}
+
+/// Ends or leaves every job that the session has started, and says which. Only the embedded cluster has `temporary_savepoints`.
+pub async fn close_shell(
+    shell: &mut SqlShell,
+    temporary_savepoints: Option<&str>,
+) -> anyhow::Result<()> {
+    // Attached jobs remain only after a failure.
+    shell.attached.cancel(&mut shell.runner).await;
+    let Some(temporary) = temporary_savepoints else {
+        shell.detached.leave_running(&mut shell.runner).await;
+        return Ok(());
+    };
+    let chosen = shell.session.options().get(SAVEPOINT_DIRECTORY.key);
+    let directory = chosen.unwrap_or(temporary).to_owned();
+    let keep = chosen.is_some();
+    shell
+        .detached
+        .shut_down(&mut shell.runner, &directory, keep)
+        .await
+}

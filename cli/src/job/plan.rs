@@ -1,0 +1,124 @@
+//! `weir plan --diff`: what becomes of the state in a savepoint if an edited script starts from it. Nothing is started or stopped.
+
+use std::io::{Write, stdout};
+use std::sync::Arc;
+
+use anyhow::Context;
+use weir_common::config::Config;
+use weir_common::problem::{ErrorCode, Problem};
+use weir_common::settings::{IGNORE_UNCLAIMED_STATE, PROFILE};
+use weir_connectors::CONNECTORS;
+use weir_edits::{Fate, Verdict, fates, judge};
+use weir_proto::v1;
+use weir_session::CatalogCopy;
+use weir_sql::hosting::script_setting;
+use weir_sql::{Environment, SessionDefaults, plan_script_in};
+
+use crate::args::OutputFormat;
+use crate::args::settings;
+use crate::client::connect;
+use crate::code::java::Resolver;
+use crate::code::python::Packer;
+use crate::job::args::PlanCommand;
+use crate::output::listing::table;
+use crate::output::verdict;
+
+/// The command. Fails if a job could not start from the savepoint.
+pub async fn run(config: Config, command: PlanCommand) -> anyhow::Result<()> {
+    let script = weir_common::text::read(&command.file)
+        .with_context(|| format!("cannot read the script {}", command.file.display()))?;
+    let defaults = SessionDefaults {
+        options: settings::merged(
+            config.job_defaults.clone(),
+            settings::parse(&command.settings)?,
+        ),
+        ..SessionDefaults::new(CONNECTORS)
+    };
+    let packer = Packer::new(&config, [command.file.as_path()]);
+    let python = packer.bundle(&script, defaults.options.clone(), None)?;
+    let mut environment = Environment {
+        python: python.unwrap_or_default(),
+        ..Environment::default()
+    };
+    let mut java = Resolver::new(&config, "").beside(&[&command.file]);
+    if !command.jobmanager.is_empty() {
+        let client = connect(&config, &command.jobmanager)?;
+        environment.catalog = CatalogCopy::default().read(&client).await?;
+        java = java.on_cluster(&client);
+        java.set_profile(&script_setting(&script, &defaults, PROFILE.key).unwrap_or_default());
+    }
+    environment.java = Some(Arc::new(java));
+    let graphs =
+        tokio::task::spawn_blocking(move || plan_script_in(&script, defaults, environment));
+    let graphs = graphs.await.context("the planner failed")??;
+    let manifest = weir_snapshot::locate::manifest_with_status(&command.diff, &config.s3).await?;
+    let (mut refusals, mut remedies) = (Vec::new(), Vec::new());
+    for graph in &graphs {
+        let fates = fates(graph, &manifest, CONNECTORS).map_err(anyhow::Error::msg)?;
+        let allowed =
+            command.allow_non_restored_state || IGNORE_UNCLAIMED_STATE.get(&graph.options);
+        let edit = judge(graph, manifest.clone(), allowed, CONNECTORS);
+        let verdict = edit.as_ref().ok().and_then(|edit| edit.verdict.as_ref());
+        match command.format {
+            OutputFormat::Text => {
+                print_text(graph, &fates)?;
+                let refused = edit.is_err().then(|| "Verdict: refused.".to_owned());
+                if let Some(sentence) = verdict.map(verdict::sentence).or(refused) {
+                    writeln!(stdout(), "{sentence}")?;
+                }
+            }
+            OutputFormat::Json => {
+                for fate in &fates {
+                    let mut fields = verdict::with_fields(json(graph, fate), verdict);
+                    if edit.is_err() {
+                        fields["verdict"] = "refused".into();
+                    }
+                    writeln!(stdout(), "{fields}")?;
+                }
+            }
+        }
+        if let Err(refusal) = edit {
+            refusals.push(format!(
+                "job '{}' cannot be restored from this savepoint: {refusal}",
+                graph.name
+            ));
+            remedies.extend(refusal.remedies);
+        }
+    }
+    let problem = Problem::new(ErrorCode::IncompatibleState, refusals.join("\n"));
+    anyhow::ensure!(
+        refusals.is_empty(),
+        remedies.into_iter().fold(problem, Problem::marking)
+    );
+    Ok(())
+}
+
+fn name(verdict: Verdict) -> &'static str {
+    match verdict {
+        Verdict::Keep => "keep",
+        Verdict::Migrate => "migrate",
+        Verdict::Drop => "drop",
+        Verdict::Rebuild => "rebuild",
+    }
+}
+
+fn print_text(graph: &v1::JobGraph, fates: &[Fate]) -> anyhow::Result<()> {
+    writeln!(stdout(), "{}", graph.name)?;
+    let mut table = table(&["state", "operator", "id", "why"]);
+    for fate in fates {
+        let id: String = fate.operator_uid.chars().take(8).collect();
+        table.add_row([name(fate.verdict), &fate.operator_name, &id, &fate.reason]);
+    }
+    writeln!(stdout(), "{table}")?;
+    Ok(())
+}
+
+fn json(graph: &v1::JobGraph, fate: &Fate) -> serde_json::Value {
+    serde_json::json!({
+        "job": graph.name,
+        "operator_id": fate.operator_uid,
+        "operator": fate.operator_name,
+        "state": name(fate.verdict),
+        "why": fate.reason,
+    })
+}

@@ -1,0 +1,39 @@
+//! `weir status`: one job in detail.
+
+mod findings;
+mod tables;
+
+use std::io::{Write, stdout};
+
+use weir_common::config::Config;
+use weir_proto::v1;
+
+use crate::args::{JobCommand, OutputFormat};
+use crate::client::connect;
+use crate::output::listing::wrap;
+use crate::output::terminal::Stream;
+
+pub async fn run(config: &Config, command: JobCommand) -> anyhow::Result<()> {
+    let client = connect(config, &command.cluster.jobmanager)?;
+    let id = client.resolve(&command.job).await?;
+    let answer = client.get_job(&id).await?;
+    let text = match command.cluster.format == OutputFormat::Json {
+        true => weir_status::job::status(&answer).to_string(),
+        false => text(&answer, Stream::Stdout.size().map(|size| size.columns)),
+    };
+    writeln!(stdout(), "{text}")?;
+    Ok(())
+}
+
+/// `columns` is the width of the terminal. Without one, sentences are not wrapped, so that they can
+/// be searched.
+fn text(answer: &v1::GetJobResponse, columns: Option<usize>) -> String {
+    let lines = findings::lines(answer).into_iter();
+    let lines: Vec<_> = lines.map(|line| wrap(&line, columns)).collect();
+    let mut sections = vec![lines.join("\n")];
+    sections.extend(tables::all(answer, columns));
+    sections.join("\n\n")
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,8 @@
+//! What commands print: the terminal, tables, units and errors.
+
+pub mod errors;
+pub mod listing;
+pub mod row_problems;
+pub mod terminal;
+pub mod units;
+pub mod verdict;

@@ -1,0 +1,131 @@
+//! Finds the code of a command's error, and reports it as text or JSON.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use serde_json::{Value, json};
+use weir_application::spec::SpecError;
+use weir_common::problem::{Action, ErrorCode, Problem, with_causes};
+use weir_sql::SqlError;
+
+use crate::output::terminal::notice;
+
+static AS_JSON: AtomicBool = AtomicBool::new(false);
+
+/// For `--json-errors`.
+pub fn print_as_json(is_json: bool) {
+    AS_JSON.store(is_json, Ordering::Relaxed);
+}
+
+/// Prints an error on standard error.
+pub fn print(error: &anyhow::Error) {
+    notice(&if AS_JSON.load(Ordering::Relaxed) {
+        to_json(error).to_string()
+    } else if error.is::<Interrupted>() {
+        message(error)
+    } else {
+        format!("error: {}", message(error))
+    });
+}
+
+/// The user pressed Ctrl-C. This ends a script, but is not reported as an error.
+#[derive(Debug)]
+pub struct Interrupted(pub &'static str);
+
+impl std::fmt::Display for Interrupted {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.write_str(self.0)
+    }
+}
+
+impl std::error::Error for Interrupted {}
+
+/// A problem in the command's own words, such as with the name of the file.
+#[derive(Debug)]
+pub struct Reported {
+    text: String,
+    problem: Problem,
+    job_id: Option<String>,
+}
+
+impl std::fmt::Display for Reported {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.write_str(&self.text)
+    }
+}
+
+impl std::error::Error for Reported {}
+
+/// `text` must contain the problem's message.
+pub fn reported(text: String, problem: Problem) -> anyhow::Error {
+    anyhow::Error::new(Reported {
+        text,
+        problem,
+        job_id: None,
+    })
+}
+
+/// A problem that came up while a job ran.
+pub fn of_job(job_id: &str, problem: Problem) -> anyhow::Error {
+    anyhow::Error::new(Reported {
+        text: problem.to_string(),
+        problem,
+        job_id: Some(job_id.to_owned()),
+    })
+}
+
+/// The first cause that has a code.
+pub fn problem_of(error: &anyhow::Error) -> Option<Problem> {
+    error.chain().find_map(|cause| {
+        let reported = cause.downcast_ref::<Reported>();
+        let problem = reported.map(|reported| &reported.problem);
+        let problem = problem.or_else(|| cause.downcast_ref::<Problem>()).cloned();
+        problem
+            .or_else(|| cause.downcast_ref::<SqlError>().cloned().map(Problem::from))
+            .or_else(|| {
+                cause
+                    .downcast_ref::<SpecError>()
+                    .cloned()
+                    .map(Problem::from)
+            })
+    })
+}
+
+/// The text of an error with all its causes.
+pub fn message(error: &anyhow::Error) -> String {
+    with_causes(error.to_string(), error.chain().nth(1))
+}
+
+/// The Python client makes its exceptions of this.
+pub fn to_json(error: &anyhow::Error) -> Value {
+    let problem = problem_of(error).unwrap_or_else(|| Problem::new(ErrorCode::Other, ""));
+    let job_id = error.downcast_ref::<Reported>();
+    let job_id = job_id.and_then(|reported| reported.job_id.as_ref());
+    let kind = match problem.code {
+        ErrorCode::JobFailed | ErrorCode::JobCancelled | ErrorCode::ResultIncomplete => "job",
+        ErrorCode::Unreachable | ErrorCode::Unavailable => "unreachable",
+        ErrorCode::Timeout => "timeout",
+        ErrorCode::Unauthenticated | ErrorCode::PermissionDenied => "access",
+        _ if problem.status == tonic::Code::NotFound => "not_found",
+        code if code.is_sql() || problem.position().is_some() => "sql",
+        _ => "other",
+    };
+    let (line, column) = problem.position().unzip();
+    let remedies = problem.remedies.iter();
+    let remedies =
+        remedies.map(|remedy| json!({ "action": remedy.action.name(), "text": remedy.text }));
+    json!({ "error": {
+        "kind": kind,
+        "code": problem.code.name(),
+        "retryable": problem.code.is_retryable(),
+        "message": message(error),
+        "line": line,
+        "column": column,
+        "job_id": job_id,
+        "remedies": remedies.collect::<Value>(),
+    }})
+}
+
+/// Whether a cluster has refused a script because its state is hosted.
+pub fn asks_for_hosting(error: &anyhow::Error) -> bool {
+    problem_of(error).is_some_and(|problem| problem.offers(Action::HostScript))
+}

@@ -1,0 +1,61 @@
+//! Plain tables and times for the output of commands.
+
+use comfy_table::{ColumnConstraint, ContentArrangement, Table, presets};
+use unicode_width::UnicodeWidthStr;
+
+pub fn table(header: &[&str]) -> Table {
+    let mut table = Table::new();
+    table.load_preset(presets::NOTHING).set_header(header);
+    table
+}
+
+/// The rows, without outer padding.
+pub fn lines(mut table: Table) -> Vec<String> {
+    for column in table.column_iter_mut() {
+        column.set_padding((0, 2));
+    }
+    table
+        .lines()
+        .map(|line| line.trim_end().to_owned())
+        .collect()
+}
+
+/// Lets one column wrap so that the table fits.
+pub fn fit(table: &mut Table, wrapping: usize, columns: u16) {
+    // The padding of the last column is trimmed.
+    table
+        .set_content_arrangement(ContentArrangement::Dynamic)
+        .set_width(columns.saturating_add(2));
+    for column in table.column_iter_mut().filter(|it| it.index != wrapping) {
+        column.set_constraint(ColumnConstraint::ContentWidth);
+    }
+}
+
+pub fn time(ms: i64) -> String {
+    match arrow::temporal_conversions::timestamp_ms_to_datetime(ms) {
+        Some(time) if ms > 0 => time.format("%Y-%m-%dT%H:%M:%SZ").to_string(),
+        _ => "-".to_owned(),
+    }
+}
+
+/// Breaks a line at spaces and indents the continuations. A long word, such as a path, stays whole.
+pub fn wrap(line: &str, columns: Option<usize>) -> String {
+    const INDENT: &str = "    ";
+    let columns = columns.unwrap_or(usize::MAX);
+    let mut words = line.split(' ');
+    let mut text = words.next().unwrap_or_default().to_owned();
+    let mut width = text.width();
+    for word in words {
+        if width + 1 + word.width() > columns {
+            text.push('\n');
+            text.push_str(INDENT);
+            width = INDENT.len();
+        } else {
+            text.push(' ');
+            width += 1;
+        }
+        text.push_str(word);
+        width += word.width();
+    }
+    text
+}
