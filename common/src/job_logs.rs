@@ -19,6 +19,9 @@ use crate::secrets;
 /// The level of a print sink's rows.
 pub const OUTPUT_LEVEL: &str = "OUT";
 
+/// The target of events that recur in a healthy job. Only the process's own log has them.
+pub const ROUTINE: &str = "weir_jobmanager::job::routine";
+
 static BUFFER: LazyLock<Mutex<Buffer>> = LazyLock::new(Mutex::default);
 
 /// The job or application that a line is about.

@@ -10,14 +10,15 @@ use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::Context;
 use tracing_subscriber::registry::LookupSpan;
 
-use super::Subject;
+use super::{ROUTINE, Subject};
 
 /// Captures Weir's events from INFO up, whatever the filter of the process's own log.
 pub(crate) fn capture<S>() -> impl Layer<S>
 where
     S: Subscriber + for<'a> LookupSpan<'a>,
 {
-    Capture.with_filter(Targets::new().with_target("weir", Level::INFO))
+    let targets = Targets::new().with_target("weir", Level::INFO);
+    Capture.with_filter(targets.with_target(ROUTINE, Level::WARN))
 }
 
 struct Capture;
@@ -84,6 +85,7 @@ mod tests {
         tracing::subscriber::with_default(subscriber, || {
             tracing::warn!("no subject");
             tracing::debug!(job = "a", "too detailed");
+            tracing::info!(target: ROUTINE, job = "a", "checkpoint is complete");
             tracing::info!(job = "a", attempt = 2, "started");
             tracing::error_span!("job", job = %"b").in_scope(|| tracing::warn!("retrying"));
             tracing::error!(application = "orders", job = "c", "failed");

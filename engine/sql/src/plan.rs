@@ -154,7 +154,7 @@ fn sinks(context: &PlanContext<'_>, inserts: &[Insert]) -> Result<Vec<SinkPlan>>
                 let mut bound = bind::sink::bind(context, insert, query.clone())?;
                 bound.rel = optimize(context, &bound.rel)?;
                 let mut plan = bind::sink::connect(context, insert, bound)?;
-                bind::sink::check_updates(&plan)
+                bind::sink::check_updates(context, &plan)
                     .and_then(|()| materialize::settle(context, &mut plan, insert.on_conflict))
                     .map_err(|error| error.at(&insert.target))?;
                 Ok(plan)

@@ -81,22 +81,49 @@ fn state_that_is_bounded_is_not_told() {
 }
 
 #[test]
-fn partitions_that_may_be_silent_are_told() {
+fn partitions_that_may_be_silent_are_advice_but_no_warning() {
+    let is_advised = |before: &str, query: &str| {
+        let mut session = crate::plans::session(&format!("{TABLES}{before}"));
+        let plan = crate::plans::explain(&mut session, &format!(", PLAN_ADVICE {query}"));
+        plan.contains("if a partition of 'partitions' is idle, it holds back the watermark")
+    };
     let query = "SELECT COUNT(*) FROM TABLE(TUMBLE(TABLE partitions, DESCRIPTOR(ts), INTERVAL '1' HOUR)) GROUP BY window_start, window_end";
-    let silent = one(query);
+    assert_eq!(warnings(query), [""; 0]);
+    assert!(is_advised("", query));
+    assert!(!is_advised("", "SELECT * FROM partitions"));
+    for remedy in [
+        "SET 'table.exec.source.idle-timeout' = '10 s';",
+        "ALTER TABLE partitions SET ('scan.watermark.idle-timeout' = '10 s');",
+        "ALTER TABLE partitions SET ('scan.watermark.advance-when-quiet' = '10 s');",
+    ] {
+        assert!(!is_advised(remedy, query), "{remedy}");
+    }
+}
+
+#[test]
+fn a_sink_that_refuses_updates_names_the_remedy_that_fits() {
+    let error = |insert: &str| {
+        let items = "CREATE TABLE items (page STRING, n BIGINT) WITH ('connector' = 'dynamodb', 'table-name' = 'items', 'aws.region' = 'eu-west-1');";
+        let mut session = crate::plans::session(&format!("{TABLES}{items}"));
+        crate::plans::run(&mut session, insert).unwrap_err()
+    };
+    let unkeyed = error("INSERT INTO items SELECT page, COUNT(*) FROM clicks GROUP BY page");
     assert!(
-        silent.starts_with("if a partition of 'partitions' is idle, it holds back the watermark"),
-        "{silent}"
+        unkeyed.contains("declare a PRIMARY KEY in table 'items'"),
+        "{unkeyed}"
     );
-    assert_eq!(warnings("SELECT * FROM partitions"), [""; 0]);
-    assert_eq!(
-        warnings(&format!(
-            "SET 'table.exec.source.idle-timeout' = '10 s'; {query}"
-        )),
-        [""; 0]
-    );
-    let option = "ALTER TABLE partitions SET ('scan.watermark.idle-timeout' = '10 s');";
-    assert_eq!(warnings(&format!("{option} {query}")), [""; 0]);
+    for (given, missing) in [
+        ("window_end", "window_start"),
+        ("window_start", "window_end"),
+    ] {
+        let partial = error(&format!(
+            "INSERT INTO files SELECT MAX(id), page FROM TUMBLE(TABLE clicks, DESCRIPTOR(ts), INTERVAL '1' HOUR) GROUP BY page, {given}"
+        ));
+        assert!(
+            partial.contains(&format!("add {missing} to GROUP BY")),
+            "{partial}"
+        );
+    }
 }
 
 #[test]

@@ -98,6 +98,8 @@ pub struct Context {
     pub(super) first_checkpoint_delay_ms: i64,
     /// The job belongs to an application, whose next job may restore its last checkpoint.
     pub(super) has_successor: bool,
+    /// Empty for a plain job.
+    pub(super) application: String,
     /// Where the job before it ran, and left local copies of its state.
     pub(super) preferred_slots: Vec<v1::SlotPlace>,
     /// How often [`Action::TearDown`] was asked for and is not done.
@@ -278,6 +280,7 @@ impl Job {
                 false => 0,
             },
             has_successor: record.pinned,
+            application: record.application.clone(),
             preferred_slots: record.preferred_slots.clone(),
             tear_downs: 0,
             kept: Kept::default(),

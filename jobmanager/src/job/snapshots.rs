@@ -197,15 +197,20 @@ fn measure(job_id: &str, info: &v1::CheckpointInfo) {
 
 fn report(job_id: &str, attempt: u64, info: &v1::CheckpointInfo) {
     measure(job_id, info);
-    let what = if info.savepoint {
-        "savepoint"
+    macro_rules! log {
+        ($target:expr, $message:literal) => {
+            tracing::info!(
+                target: $target,
+                job = %job_id, attempt, checkpoint = info.checkpoint_id, path = %info.path,
+                duration_ms = info.duration_ms, state_bytes = info.state_bytes, uploaded_bytes = info.uploaded_bytes,
+                in_flight_bytes = info.in_flight_bytes,
+                $message
+            )
+        };
+    }
+    if info.savepoint {
+        log!(module_path!(), "savepoint is complete");
     } else {
-        "checkpoint"
-    };
-    tracing::info!(
-        job = %job_id, attempt, checkpoint = info.checkpoint_id, path = %info.path,
-        duration_ms = info.duration_ms, state_bytes = info.state_bytes, uploaded_bytes = info.uploaded_bytes,
-        in_flight_bytes = info.in_flight_bytes,
-        "{what} is complete"
-    );
+        log!(weir_common::job_logs::ROUTINE, "checkpoint is complete");
+    }
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use weir_access::Principal;
+use weir_application::health::wording::with_application;
 use weir_common::config::Role;
 use weir_common::ids::SubtaskId;
 use weir_proto::v1;
@@ -138,6 +139,9 @@ pub fn details(jobs: &Jobs, record: &v1::JobRecord) -> v1::GetJobResponse {
     add_cause(jobs, record, &mut details);
     details.skewed_subtasks = skewed_subtasks(&details);
     details.row_problems = take_row_problems(&mut details, record.graph.as_ref());
+    for problem in &mut details.row_problems {
+        problem.next_step = with_application(&problem.next_step, &record.application);
+    }
     details.findings = findings(&details, failed_in_row);
     if let Some(graph) = &record.graph {
         let has_option = |connector: &str| jobs.env.connectors.reports_quiet_splits(connector);

@@ -327,7 +327,8 @@ pub(crate) fn millis(batch: &Batch, index: usize) -> Result<Cow<'_, [i64]>> {
     if column.null_count() > 0 {
         return Err(Error::Data(format!(
             "the time attribute of a row is NULL in column '{}'; filter such rows out before the \
-             window. With 'ignore-parse-errors', an invalid value is read as NULL",
+             window. With 'ignore-parse-errors', an invalid value is read as NULL. So is a number \
+             out of range in TO_TIMESTAMP_LTZ, whose second argument must be 3 for milliseconds",
             batch.data().schema_ref().field(index).name()
         )));
     }

@@ -669,7 +669,8 @@ pub(super) fn check_time_column(function: &str, input: &Rel, index: usize) -> Re
         ))
         .hint(match join::takes_time(input, index) {
             true => {
-                "a regular join drops time attributes: use an interval join or a window join"
+                "a regular join drops time attributes: use an interval join or a window join, or look up \
+                 the other table with FOR SYSTEM_TIME AS OF"
             }
             false => "declare a WATERMARK for the column in CREATE TABLE, and select the column unchanged",
         })),

@@ -23,7 +23,7 @@ use crate::rel::expr::{column, literal_expr};
 use crate::rel::inputs::input_ref;
 use crate::rel::sink::{SinkPlan, updating_node};
 use crate::rel::table::{connector, in_table, partition_key, read_schema};
-use crate::rel::{Column, Rel, RelRef, error, expr_schema};
+use crate::rel::{Column, Rel, RelOp, RelRef, error, expr_schema};
 use crate::statement::{CATALOG, DATABASE, Insert, OnConflict};
 
 /// An INSERT whose query has the columns of its table.
@@ -171,7 +171,7 @@ fn target(
 }
 
 /// Refuses updates that the sink can't take.
-pub(crate) fn check_updates(plan: &SinkPlan) -> Result<()> {
+pub(crate) fn check_updates(context: &PlanContext<'_>, plan: &SinkPlan) -> Result<()> {
     if !plan.rel.updating || plan.accepts != Accepts::InsertOnly {
         return Ok(());
     }
@@ -180,8 +180,47 @@ pub(crate) fn check_updates(plan: &SinkPlan) -> Result<()> {
         plan.table,
         updating_node(&plan.rel)
     ))
-    .hint("use a sink that accepts updates, such as 'upsert-kafka' or the 'debezium-json' format, \
-         or make the query append-only"))
+    .hint(remedy_for_updates(context, plan)))
+}
+
+fn remedy_for_updates(context: &PlanContext<'_>, plan: &SinkPlan) -> String {
+    if let Some(missing) = missing_window_bound(&plan.rel) {
+        return format!(
+            "add {missing} to GROUP BY, so that each window is emitted once, when it ends"
+        );
+    }
+    let accepts_with_key = || {
+        let schema = read_schema(&plan.columns);
+        let keyed =
+            (context.connectors()).describe_sink(&plan.connector, &plan.options, &schema, &[0]);
+        keyed.is_ok_and(|description| description.accepts == Accepts::Upsert)
+    };
+    if plan.primary_key.is_empty() && plan.jar.is_none() && accepts_with_key() {
+        return format!(
+            "declare a PRIMARY KEY in table '{}', by which it updates its rows",
+            plan.table
+        );
+    }
+    "use a sink that accepts updates, such as 'upsert-kafka' or the 'debezium-json' format, or make \
+     the query append-only"
+        .to_owned()
+}
+
+/// For updates that come from an aggregation by only one bound of a window.
+fn missing_window_bound(rel: &Rel) -> Option<&'static str> {
+    if let Some(below) = rel.inputs().into_iter().find(|input| input.updating) {
+        return missing_window_bound(below);
+    }
+    let RelOp::GroupAggregate { input, keys, .. } = &rel.op else {
+        return None;
+    };
+    let window = input.window?;
+    let is_key = |column: Option<usize>| column.is_some_and(|column| keys.contains(&column));
+    match (is_key(window.start), is_key(window.end)) {
+        (true, false) => Some("window_end"),
+        (false, true) => Some("window_start"),
+        _ => None,
+    }
 }
 
 /// Physical columns and metadata columns that are not VIRTUAL.

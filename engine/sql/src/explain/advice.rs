@@ -14,16 +14,24 @@ const PARTITIONED: [&str; 4] = ["kafka", "kinesis", "kinesis-legacy", "upsert-ka
 const IGNORED_TIME_BOUND: &str = "a join whose time bound uses TIMESTAMPADD runs as a regular join and keeps rows after the \
     bound has passed; to get an interval join, write the bound as ts + INTERVAL '1' HOUR";
 
-/// One sentence or two for each thing, in the order of the operators.
+/// The warnings, and what may become a problem. The status of a running job says whether it has.
 pub(crate) fn advice(context: &PlanContext<'_>, plan: &PhysicalPlan) -> Vec<String> {
+    let mut found = warnings(context, plan);
+    if plan.nodes.iter().any(can_wait_for_watermarks) {
+        let unbounded = plan.nodes.iter().filter(|node| !node.bounded);
+        found.extend(unbounded.filter_map(silent_partitions));
+    }
+    found
+}
+
+/// One sentence or two for each thing, in the order of the operators.
+pub(crate) fn warnings(context: &PlanContext<'_>, plan: &PhysicalPlan) -> Vec<String> {
     let PhysicalPlan { nodes, sinks } = plan;
-    let waits_for_watermarks = nodes.iter().any(can_wait_for_watermarks);
-    let idle_partitions = |node| silent_partitions(node).filter(|_| waits_for_watermarks);
     let mut found: Vec<String> = nodes
         .iter()
         .enumerate()
         .filter(|(_, node)| !node.bounded)
-        .filter_map(|(id, node)| growing_state(plan, id).or_else(|| idle_partitions(node)))
+        .filter_map(|(id, _)| growing_state(plan, id))
         .collect();
     if context.timestampadd.are_ignored() && !plan.is_bounded() {
         found.push(IGNORED_TIME_BOUND.to_owned());

@@ -18,7 +18,7 @@ pub(super) fn job(context: &PlanContext<'_>, plan: &PhysicalPlan, name: &str) ->
         vertices,
         edges,
         bounded: plan.is_bounded(),
-        warnings: advice::advice(context, plan),
+        warnings: advice::warnings(context, plan),
         ..v1::JobGraph::default()
     };
     context.class_path.add_environment(&mut graph)?;

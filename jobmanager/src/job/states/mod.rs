@@ -13,6 +13,7 @@ mod scheduling;
 mod stopping;
 mod suspending;
 
+use weir_application::health::wording::with_application;
 use weir_common::settings::RUNTIME_MODE;
 use weir_connectors_api::OVERWRITE_OPTION;
 use weir_job::hosted::is_batch;
@@ -318,7 +319,8 @@ fn fail_after_drain(context: &mut Context, mut failure: Failure) -> State {
 }
 
 /// The attempt has failed, but for what runs on beside the restart.
-fn fail_beside(context: &mut Context, failure: Failure, kept: Kept) -> State {
+fn fail_beside(context: &mut Context, mut failure: Failure, kept: Kept) -> State {
+    failure.reason = with_application(&failure.reason, &context.application);
     context.answer_rescale(Err(format!(
         "the job failed during the operation: {}",
         failure.reason

@@ -27,7 +27,9 @@ pub enum Deployment<'a> {
 impl Deployment<'_> {
     fn set(self, key: &str, value: &str) -> String {
         match self {
-            Self::Application(_) => format!("add `{key}: {value}` under `settings:`"),
+            Self::Application(_) => format!(
+                "add `{key}: {value}` under `settings:`, or deploy with `--set '{key}={value}'`"
+            ),
             Self::Job(_) => format!("start the job with `SET '{key}' = '{value}'`"),
         }
     }
@@ -183,4 +185,16 @@ pub fn quiet_source(table: &str, operator: &str, silent_ms: u64) -> (String, Str
          `'scan.watermark.advance-when-quiet' = '10 s'` to table '{table}' to let the clock do that"
     );
     (cause, next_step)
+}
+
+/// Completes the commands in advice from code that does not know the application, so that they can be pasted.
+pub fn with_application(text: &str, application: &str) -> String {
+    if application.is_empty() {
+        return text.to_owned();
+    }
+    let commands = ["skip-record", "reset-event-time"].into_iter();
+    commands.fold(text.to_owned(), |text, command| {
+        let start = format!("weir app {command} ");
+        text.replace(&format!("{start}NAME"), &format!("{start}{application}"))
+    })
 }

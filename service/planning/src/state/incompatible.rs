@@ -69,7 +69,10 @@ impl Incompatible {
         let problem = self.problem.reworded(|remedy| match remedy.action {
             Action::DropState => Some(String::new()),
             Action::AllowChange => {
-                Some(format!("add `{}: true` under `settings:`", remedy.subject))
+                let key = &remedy.subject;
+                Some(format!(
+                    "add `{key}: true` under `settings:`, or deploy with `--set {key}=true`"
+                ))
             }
             _ => None,
         });

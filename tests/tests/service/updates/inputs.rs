@@ -106,7 +106,7 @@ fn aggregated(parts: &[&str]) -> Vec<u8> {
 fn skip_failing_record(service: &Service) {
     let command = eventually("the error names a record", TIMEOUT, || {
         let status = service.status("app").to_string();
-        let (_, rest) = status.split_once("weir app skip-record NAME ")?;
+        let (_, rest) = status.split_once("weir app skip-record app ")?;
         Some(rest.split('`').next()?.replace('\'', ""))
     });
     let command = command.unwrap();
