@@ -46,12 +46,14 @@ def definition(name: str, columns: list[str], option: str) -> str:
     return f"DROP TEMPORARY TABLE IF EXISTS {quoted(name)}; {create}"
 
 
-def convert(data: Any) -> tuple[list[str], pa.Table]:
+def convert(data: Any, event_time: str | None = None) -> tuple[list[str], pa.Table]:
     """The SQL column definitions, and the rows in the Arrow layout of those types."""
     table = _to_arrow(data)
     names = table.column_names
     if not names or len(set(names)) < len(names) or not all(names):
         raise DataError(f"a table needs columns with distinct, non-empty names, but they are {names}")
+    if event_time is not None:
+        table = _by_event_time(table, event_time)
     definitions, columns = [], []
     for name, column in zip(names, table.columns, strict=True):
         try:
@@ -60,7 +62,26 @@ def convert(data: Any) -> tuple[list[str], pa.Table]:
         except (TypeError, pa.ArrowException) as error:
             raise DataError(f"cannot register the column {name!r} of type {column.type}: {error}; convert or drop the column") from None
         definitions.append(f"{quoted(name)} {sql_type}")
+    if event_time is not None:
+        # Without the millisecond, a row would be late after another with the same time.
+        definitions.append(f"WATERMARK FOR {quoted(event_time)} AS {quoted(event_time)} - INTERVAL '0.001' SECOND")
     return definitions, pa.table(columns, names=names)
+
+
+def _by_event_time(table: pa.Table, name: str) -> pa.Table:
+    """Sorts the rows, and gives the column the precision of a time attribute."""
+    if name not in table.column_names:
+        raise DataError(f"event_time is {name!r}, but the columns are {table.column_names}")
+    column = table[name]
+    if not pa.types.is_timestamp(column.type):
+        raise DataError(f"the event time {name!r} has the type {column.type}; convert it to timestamps, for example with pandas.to_datetime")
+    if column.null_count:
+        raise DataError(f"the event time {name!r} is missing in {column.null_count} rows; drop or fill them")
+    try:
+        column = column.cast(pa.timestamp("ms", column.type.tz))
+    except pa.ArrowInvalid:
+        raise DataError(f"the event time {name!r} is finer than milliseconds; round it, for example with .dt.floor('ms')") from None
+    return table.set_column(table.column_names.index(name), name, column).sort_by([(name, "ascending")])
 
 
 def _to_arrow(data: Any) -> pa.Table:

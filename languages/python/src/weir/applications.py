@@ -442,7 +442,7 @@ class Applications:
 
 
 def _check_ended(session: Session) -> None:
-    own = {job for entry in session._recording.entries for job in entry.jobs}
+    own = {job for entry in session._recording.entries for job in entry.jobs} | session._earlier_writers
     if running := [job.job_id for job in session.jobs.list() if job.job_id in own and not job.ended]:
         advice = f"press Stop in its cell or call session.jobs.get({running[0]!r}).cancel(), and deploy again"
         raise Error(f"job {running[0]} of the session is still running, so each row would be written twice; {advice}")

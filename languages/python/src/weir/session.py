@@ -89,6 +89,8 @@ class Session:
         self._registering = threading.Lock()
         # The lower-case names of the functions that `%%sql` has registered, and drops when their variables are gone.
         self._notebook_functions: set[str] = set()
+        # Jobs from before a restart of the kernel that write to the same tables as jobs of this session.
+        self._earlier_writers: set[str] = set()
         #: Whether the cluster runs inside this session and ends with it.
         self.embedded = embedded
         #: HOST:PORT of the job managers, separated by commas.
@@ -108,12 +110,15 @@ class Session:
         """Like `sql`, but returns the result of every statement."""
         return self._execute(text, params)
 
-    def register_table(self, name: str, data: Any) -> None:
-        """Copies a pandas or polars DataFrame or named Series, an Arrow table or a dict of columns into a temporary table, replacing one of that name."""
+    def register_table(self, name: str, data: Any, *, event_time: str | None = None) -> None:
+        """Copies a pandas or polars DataFrame or named Series, an Arrow table or a dict of columns into a temporary table, replacing one of that name.
+
+        `event_time` names a timestamp column for windows and other event-time operations. The rows are read in its order, so none is late.
+        """
         from . import _frames
 
         self._sidecar.check_open()
-        columns, table = _frames.convert(data)
+        columns, table = _frames.convert(data, event_time)
         path = _frames.write_file(table, self._sidecar.directory)
         with self._registering:
             if self.embedded:

@@ -85,3 +85,27 @@ def test_only_a_service_limits_the_size(session, remote):
     for target, data in [(remote, fits), (session, too_large)]:
         target.register_table("t", data)
         assert np.array_equal(target.sql("SELECT n FROM t").to_arrow()["n"], data["n"])
+
+
+@pytest.mark.parametrize("zone", [None, "UTC"])
+def test_windows_over_an_event_time_count_every_row(session, zone):
+    seconds = np.random.default_rng(1).integers(0, 600, 30_000)
+    frame = pd.DataFrame({"ts": pd.to_datetime(seconds, unit="s").tz_localize(zone)})
+    session.register_table("events", frame, event_time="ts")
+    session.sql("SET 'parallelism.default' = '3'")
+    counts = "SELECT MINUTE(window_start) AS m, COUNT(*) AS n FROM TUMBLE(TABLE events, DESCRIPTOR(ts), INTERVAL '1' MINUTE) GROUP BY window_start, window_end"
+    assert sorted(session.sql(counts).to_pandas().itertuples(index=False, name=None)) == list(enumerate(np.bincount(seconds // 60)))
+
+
+@pytest.mark.parametrize(
+    ("columns", "message"),
+    [
+        ({"other": [INSTANT]}, "the columns are"),
+        ({"ts": ["2024-01-01"]}, "convert it to timestamps"),
+        ({"ts": [INSTANT, None]}, "missing in 1 rows"),
+        ({"ts": [INSTANT]}, "finer than milliseconds"),
+    ],
+)
+def test_an_unfit_event_time_is_refused(session, columns, message):
+    with pytest.raises(weir.DataError, match=message):
+        session.register_table("events", columns, event_time="ts")

@@ -10,7 +10,7 @@ from support import ENDLESS, eventually
 
 class Kernel:
     def __init__(self, address, directory):
-        environment = {**os.environ, "WEIR_JOBMANAGER_ADDRESS": address, "IPYTHONDIR": str(directory)}
+        environment = {**os.environ, "WEIR_JOBMANAGER_ADDRESS": address, "IPYTHONDIR": str(directory), "XDG_STATE_HOME": str(directory)}
         self.manager, self.client = start_new_kernel(startup_timeout=120, env=environment, cwd=str(directory))
         self.run("import weir\n%load_ext weir")
         self.run(f"%%sql\n{ENDLESS}")
@@ -38,7 +38,7 @@ class Kernel:
         return self.run("import ipywidgets as w; print([it.value for it in list(w.widgets.widget._instances.values()) if isinstance(it, w.HTML)])")
 
     def running_job(self):
-        (job,) = re.findall(r"Running[^<]* job ([\w-]+)", self.widgets())
+        (job,) = re.findall(r"(?:Running|Created|Scheduling|Deploying)[^<]* job ([\w-]+)", self.widgets())
         return job
 
     def close(self):
@@ -140,6 +140,46 @@ def test_restarting_the_kernel_cancels_its_queries(service, remote, tmp_path):
         wait_until_cancelled(remote, job)
     finally:
         kernel.close()
+
+
+def test_an_edited_cell_replaces_its_temporary_tables_and_views(kernel, tmp_path):
+    for number in (1, 2):
+        path = tmp_path / f"{number}.csv"
+        path.write_text(f"{number}\n")
+        table = f"CREATE TEMPORARY TABLE `g``1` (n INT) WITH ('connector' = 'filesystem', 'path' = '{path}', 'format' = 'csv')"
+        view = f"-- scaled\ncreate or replace temporary view v AS SELECT n * {number}0 AS m FROM `g``1`"
+        shown = kernel.run(f"%%sql\nSHOW VIEWS; {table};\n{view}; SELECT * FROM v", cellId="edited")
+        assert shown.endswith(f"m\n{number * number * 10}\n1 row"), shown
+    assert "exists already" in kernel.run("%%sql\nCREATE TEMPORARY VIEW IF NOT EXISTS v AS SELECT 1 AS m")
+    assert "line 3, column 35" in kernel.run("%%sql\nSHOW VIEWS;\nCREATE TEMPORARY VIEW v AS SELECT missing FROM ticks")
+
+
+def test_a_restarting_insert_shows_why(kernel, tmp_path):
+    (tmp_path / "file").write_text("")
+    sink = f"CREATE TEMPORARY TABLE blocked (n INT) WITH ('connector' = 'filesystem', 'path' = '{tmp_path}/file/rows', 'format' = 'csv')"
+    kernel.run(f"%%sql\n{sink}; INSERT INTO blocked SELECT * FROM ticks", cellId="restarting")
+    eventually("the failure is shown", lambda: re.search(r"\d+ restarts?.*Last failure: .*file/rows", kernel.widgets()))
+    kernel.run("pass", deletedCells=["restarting"])
+
+
+def test_after_a_restart_a_cell_replaces_its_job_and_another_cell_names_it(service, remote, tmp_path):
+    insert = "%%sql\nCREATE TEMPORARY TABLE kept (n INT) WITH ('connector' = 'blackhole'); INSERT INTO kept SELECT * FROM ticks"
+    jobs, outputs = [], []
+    for cell in ("first", "first", "moved"):
+        kernel = Kernel(service.address, tmp_path)
+        try:
+            outputs.append(kernel.run(insert, cellId=cell))
+            jobs.append(kernel.running_job())
+            if cell == "moved":
+                remote.jobs.get(jobs[2]).cancel()
+                refusal = kernel.run("s = weir.notebook.current_session()\ns.applications.deploy(s, name='twice')")
+        finally:
+            kernel.close()
+    assert f"Cancelled job {jobs[0]}" in outputs[1] and "Warning" not in outputs[1]
+    assert remote.jobs.get(jobs[0]).status().state == "CANCELED"
+    assert f"weir job cancel {jobs[1]}" in outputs[2]
+    assert f"job {jobs[1]} of the session is still running" in refusal
+    remote.jobs.get(jobs[1]).cancel()
 
 
 def test_a_live_notebook_deploys_the_last_run_of_each_cell(service, remote, tmp_path):

@@ -88,8 +88,8 @@ class RecordingSession(Session):
         self.embedded = False
         self.address = "recording"
 
-    def register_table(self, name: str, data: Any) -> None:
-        columns, table = _frames.convert(data)
+    def register_table(self, name: str, data: Any, *, event_time: str | None = None) -> None:
+        columns, table = _frames.convert(data, event_time)
         frame = Frame(name, lambda: _frames.inline(table))
         self._recording.add(_frames.definition(name, columns, "data"), None, [], [], _cell_line(), frame)
 

@@ -17,6 +17,7 @@ from .rows import AppendedRows, Row, SortKey, UpdatedRows, sort
 from .table import count, message_html, table_html
 
 _REDRAW_INTERVAL = 0.5
+_STATUS_INTERVAL = 5.0
 _STOP_TIMEOUT = 15.0
 
 
@@ -85,10 +86,13 @@ class Panel:
         except Exception as error:
             # This thread has no cell in which the exception could appear.
             state = "Failed"
-            self._error.value = message_html(str(error) if isinstance(error, Error) else repr(error), is_error=True)
-            self._error.layout.display = None
+            self._show_error(str(error) if isinstance(error, Error) else repr(error))
         self._button.disabled = True
         self._show_status(state)
+
+    def _show_error(self, message: str) -> None:
+        self._error.value = message_html(message, is_error=True)
+        self._error.layout.display = None
 
     def _show_status(self, state: str) -> None:
         job = [f"job {self._job_id}"] if self._job_id else []
@@ -160,12 +164,29 @@ class InsertPanel(Panel):
 
     def __init__(self, job: Job) -> None:
         self._job = job
+        self._restarts = 0
         super().__init__(job.id)
 
+    def _details(self) -> list[str]:
+        return [f"{self._restarts} restart{'' if self._restarts == 1 else 's'}"] if self._restarts else []
+
     def _follow(self) -> str:
+        next_status = 0.0
         while not self._stopping.is_set():
             with contextlib.suppress(WaitTimeoutError):
                 self._job.wait(_REDRAW_INTERVAL * 2)
                 return "Finished"
+            if time.monotonic() >= next_status:
+                self._show_restarts()
+                next_status = time.monotonic() + _STATUS_INTERVAL
         self._job.cancel()
         return "Stopped"
+
+    def _show_restarts(self) -> None:
+        # `wait` reports a service that stays unreachable.
+        with contextlib.suppress(Error):
+            status = self._job.status()
+            self._restarts = status.restarts
+            if status.error:
+                self._show_error(f"Last failure: {status.error}")
+            self._show_status(status.state.capitalize())

@@ -13,11 +13,13 @@ from IPython.display import display
 from .. import _recording, functions
 from .._frames import quoted
 from ..errors import Error, WeirWarning
+from ..jobs import Job
 from ..result import Result
 from ..session import Session
 from . import script, table
 from .options import Options, UsageError, parse
 from .rows import SortKey, to_rows
+from .started_jobs import StartedJobs
 
 if TYPE_CHECKING:
     from .live import Panel, View
@@ -41,6 +43,11 @@ class SqlMagic:
         self._session = session
         self._cell = ""
         self._panels: dict[str, list[Panel]] = {}
+        # TABLE or VIEW, by the name of each temporary one that a cell has created.
+        self._temporary: dict[str, str] = {}
+        # Cells whose jobs from an earlier kernel have yet to be cancelled.
+        self._replaced_cells: set[str] = set()
+        self._own_jobs: set[str] = set()
 
     def install(self) -> None:
         self._shell.register_magic_function(self.sql, "cell", "sql")
@@ -71,11 +78,48 @@ class SqlMagic:
         """Stops the jobs of the cell's previous run, and those of deleted cells."""
         self._cell = _recording.cell_key(info)
         for cell in (self._cell, *_recording.deleted_cells(self._shell)):
+            self._replaced_cells.add(cell)
             for panel in self._panels.pop(cell, []):
                 panel.close()
 
+    def _outlives_kernel(self, session: Session) -> bool:
+        return hasattr(self._shell, "kernel") and not session.embedded
+
+    def _cancel_earlier_jobs(self, session: Session) -> None:
+        """An error fails the cell, which would otherwise start a second writer."""
+        started = StartedJobs(session.address)
+        earlier = {job for cell in self._replaced_cells for job in started.ids(cell)}
+        for status in session.jobs.list() if earlier else []:
+            if status.job_id in earlier and not status.ended:
+                Job(session, status.job_id).cancel()
+                if status.job_id not in self._own_jobs:
+                    print(f"Cancelled job {status.job_id}, which was started before the kernel restarted.")
+        for job in earlier:
+            started.remove(job)
+        self._replaced_cells.clear()
+
+    def _remember(self, session: Session, job: Job) -> None:
+        """Also names jobs of this notebook's earlier kernels that write to the same tables."""
+        started = StartedJobs(session.address)
+        self._own_jobs.add(job.id)
+        try:
+            started.add(job.id, self._cell)
+        except OSError as error:
+            _warn(f"after a restart of the kernel, this cell cannot replace its job: {error}")
+        others = set(started.ids()) - self._own_jobs
+        # A job is named after its sinks.
+        names = {status.job_id: status.name for status in (session.jobs.list() if others else []) if not status.ended}
+        for other in sorted(others):
+            if other not in names:
+                started.remove(other)
+            elif names[other] == names.get(job.id):
+                session._earlier_writers.add(other)
+                _warn(f"job {other} from an earlier kernel still writes to the same table; to stop it, run `weir job cancel {other}`")
+
     def _run(self, options: Options, text: str) -> None:
         session = self._session()
+        if self._outlives_kernel(session):
+            self._cancel_earlier_jobs(session)
         self._register_functions(session, text)
         parts = list(script.parts(text))
         if options.into and not parts:
@@ -96,10 +140,22 @@ class SqlMagic:
         values = {name: self._shell.user_ns[name] for name in names if name in self._shell.user_ns}
         with warnings.catch_warnings(record=True) as caught:
             warnings.simplefilter("always", WeirWarning)
+            self._drop_redefined(session, text)
             results = session.script(text, values if names else None)
         for warning in caught:
             _warn(str(warning.message))
+        for result in results:
+            if result.job is not None and not result.bounded and self._outlives_kernel(session):
+                self._remember(session, result.job)
         return results
+
+    def _drop_redefined(self, session: Session, text: str) -> None:
+        """Lets a cell create its temporary table or view again."""
+        if definition := script.temporary_definition(text):
+            kind, name = definition
+            if name in self._temporary:
+                session.sql(f"DROP TEMPORARY {self._temporary[name]} IF EXISTS {name}")
+            self._temporary[name] = kind
 
     def _register_functions(self, session: Session, text: str) -> None:
         """Registers all of them every time, because views can call them and the variables that they use can change."""

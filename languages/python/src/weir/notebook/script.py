@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import re
 from collections.abc import Iterator
 
@@ -13,6 +14,9 @@ _TOKEN = re.compile(
     re.VERBOSE | re.DOTALL,
 )
 _QUERY_STARTS = {"SELECT", "WITH", "VALUES", "TABLE", "("}
+_NAME = r"(?:`[^`]*`(?: ?`[^`]*`)*|\w+)"
+_TEMPORARY = re.compile(rf"CREATE (?:OR REPLACE )?TEMPORARY (?P<kind>TABLE|VIEW) (?!IF NOT EXISTS )(?P<name>{_NAME}(?: \. {_NAME})*)", re.IGNORECASE)
+_DEFINITION_TOKENS = 32
 
 
 def parameter_names(text: str) -> set[str]:
@@ -26,7 +30,7 @@ def words(text: str) -> set[str]:
 
 
 def parts(text: str) -> Iterator[str]:
-    """Splits the text after each query, so that a query can run before the statements that follow it.
+    """Splits the text after each query, so that a query can run before the statements that follow it, and before each temporary table or view.
 
     Each part is padded to its position in the text, which keeps the lines and columns of errors right.
     """
@@ -37,6 +41,9 @@ def parts(text: str) -> Iterator[str]:
         if token["comment"]:
             continue
         if token[0] != ";":
+            if has_statement and first_word is None and token[0].upper() == "CREATE" and temporary_definition(text[token.start() :]):
+                yield _padded(text, start, token.start())
+                start = token.start()
             first_word = first_word or token[0].upper()
             has_statement = True
             continue
@@ -46,6 +53,17 @@ def parts(text: str) -> Iterator[str]:
         first_word = None
     if has_statement:
         yield _padded(text, start, len(text))
+
+
+def temporary_definition(text: str) -> tuple[str, str] | None:
+    """TABLE or VIEW, and the quoted name, if the text begins by creating a temporary one without IF NOT EXISTS."""
+    tokens = (token for token in _TOKEN.finditer(text) if not token["comment"])
+    found = _TEMPORARY.match(" ".join(token[0] for token in itertools.islice(tokens, _DEFINITION_TOKENS)))
+    if found is None:
+        return None
+    # The tokenizer ends a name at a doubled backtick.
+    names = re.findall(_NAME, found["name"].replace("` `", "``"))
+    return found["kind"].upper(), ".".join(name if name.startswith("`") else f"`{name}`" for name in names)
 
 
 def _padded(text: str, start: int, end: int) -> str:
