@@ -56,7 +56,7 @@ pub async fn delete(config: &Config, args: DeleteArgs) -> anyhow::Result<()> {
     // The deletion reports any error.
     let details = command.api.application_with_slots(&command.name).await;
     let is_missing = details.as_ref().is_err_and(|error| {
-        problem_of(error).is_some_and(|problem| problem.code == ErrorCode::NotFound)
+        problem_of(error).is_some_and(|problem| problem.code == ErrorCode::NoApplication)
     });
     if !args.yes && !is_missing {
         let lost = if args.keep_snapshots {

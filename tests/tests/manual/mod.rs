@@ -2,11 +2,13 @@
 
 mod application;
 mod examples;
+mod guides;
 mod links;
 mod output;
 mod page;
 mod settings;
 mod tutorial;
+mod walkthrough;
 
 /// Fails with every problem, so that one run shows all pages that need a fix.
 #[track_caller]

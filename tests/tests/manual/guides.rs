@@ -1,0 +1,99 @@
+//! Follows the guides to their results. The Python tests follow the one about notebooks.
+
+use std::process::Command;
+
+use weir_tests::hosted::{self, succeed};
+use weir_tests::kafka::create_topic;
+use weir_tests::service::Service;
+use weir_tests::services::{self, SharedKafka};
+
+use crate::manual::page::repository;
+use crate::manual::walkthrough::{blocks, follow, start};
+
+/// Every AWS client reaches `endpoint`, except for S3 if that has its own.
+fn with_aws(endpoint: &str, s3_endpoint: &str) -> Service {
+    let clients = succeed(&mut Command::new(
+        repository().join("tests/services/aws-clients.sh"),
+    ));
+    let path = format!("{}:{}", clients.trim(), std::env::var("PATH").unwrap());
+    start(&[
+        ("AWS_ENDPOINT_URL", endpoint),
+        ("AWS_ENDPOINT_URL_S3", s3_endpoint),
+        ("PATH", &path),
+    ])
+}
+
+fn follow_with_kafka(page: &str, topic: &str, aws: &services::Service) {
+    let kafka = SharedKafka::connect().unwrap();
+    let own_topic = format!("{topic}-{}", aws.port);
+    create_topic(&kafka.address(), &own_topic, 2).unwrap();
+    let [documented, actual] = [topic, &own_topic].map(|name| format!("'topic' = '{name}'"));
+    let replacements = [
+        ("127.0.0.1:9092", &*kafka.address()),
+        (&documented, &actual),
+    ];
+    follow(
+        &with_aws(&aws.endpoint(), &aws.endpoint()),
+        &blocks(page, &replacements),
+    );
+}
+
+#[test]
+fn finding_missing_rows() {
+    follow(&start(&[]), &blocks("docs/guides/missing-rows.md", &[]));
+}
+
+#[test]
+fn changing_a_running_query() {
+    follow(
+        &start(&[]),
+        &blocks("docs/guides/changing-a-running-query.md", &[]),
+    );
+}
+
+#[test]
+#[ignore = "long: make test-full"]
+fn kinesis_to_s3() {
+    let kinesis = services::Service::kinesis("guide").unwrap();
+    let s3 = services::Service::s3("guide").unwrap();
+    let steps = blocks("docs/guides/kinesis-to-s3.md", &[("my-bucket", "weir")]);
+    follow(&with_aws(&kinesis.endpoint(), &s3.endpoint()), &steps);
+}
+
+#[test]
+#[ignore = "long: make test-full"]
+fn kafka_to_dynamodb() {
+    let dynamodb = services::Service::dynamodb("guide").unwrap();
+    follow_with_kafka("docs/guides/kafka-to-dynamodb.md", "scores", &dynamodb);
+}
+
+#[test]
+#[ignore = "long: make test-full"]
+fn alerts_to_lambda() {
+    let lambda = services::Service::ministack("guide").unwrap();
+    follow_with_kafka("docs/guides/alerts-to-lambda.md", "logins", &lambda);
+}
+
+#[test]
+#[ignore = "long: make test-full"]
+fn deploying_a_flink_jar() {
+    let jar = hosted::jar("examples/java-fraud-detector", "1.20");
+    let built = format!(
+        "mkdir -p target && cp {} target/fraud-detector.jar",
+        jar.display()
+    );
+    let replacements = [
+        ("/path/to/clone", repository().to_str().unwrap()),
+        ("mvn package", &built),
+    ];
+    let environment = hosted::environment();
+    let variables = Vec::from_iter(
+        environment
+            .iter()
+            .map(|(key, value)| (key.as_str(), value.as_str())),
+    );
+    follow(
+        &start(&variables),
+        &blocks("docs/guides/flink-jar.md", &replacements),
+    );
+}
