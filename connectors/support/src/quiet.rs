@@ -44,9 +44,11 @@ impl QuietPeriod {
             let millis = u64::try_from(time_ms.saturating_sub(since_ms));
             millis.ok().map(Duration::from_millis)
         };
-        let continued = self.confirmed_ms.take().filter(|confirmed| {
-            elapsed(*confirmed.end()).is_some_and(|gap| gap <= interval.saturating_add(TOLERANCE))
-        });
+        let allowed_gap = interval.saturating_add(TOLERANCE.min(self.required));
+        let continued = self
+            .confirmed_ms
+            .take()
+            .filter(|confirmed| elapsed(*confirmed.end()).is_some_and(|gap| gap <= allowed_gap));
         let first_ms = continued.map_or(time_ms, |confirmed| *confirmed.start());
         self.confirmed_ms = Some(first_ms..=time_ms);
         elapsed(first_ms) >= Some(self.required)

@@ -29,6 +29,11 @@ fn the_clock_has_the_zone_and_the_delay_of_the_watermark() {
     for (columns, delay_ms, time_zone) in [
         ("ts TIMESTAMP(3), WATERMARK FOR ts AS ts", 0, "Asia/Tokyo"),
         (
+            "ts TIMESTAMP(3) METADATA FROM 'timestamp', WATERMARK FOR ts AS ts",
+            0,
+            "",
+        ),
+        (
             "ts TIMESTAMP(0), WATERMARK FOR ts AS ts - INTERVAL '1' MINUTE",
             60_000,
             "Asia/Tokyo",

@@ -396,8 +396,10 @@ fn convert(
         job.checkpoints.extend(later.completed.clone());
     }
     let is_uncertain = is_unchanged && later.uncertain.is_some();
+    let job = active_job(&mut application).cloned();
     application.record = Some(reconcile::recovered(
         application.record.as_ref()?,
+        job.as_ref(),
         intent.may_start && !found.is_copy() && !is_uncertain && !later.was_batch,
         intent.caller,
         applications.env.clock.now_ms(),

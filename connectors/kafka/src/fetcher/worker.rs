@@ -423,7 +423,12 @@ impl Worker {
 
     /// Keeps the lag current under backpressure, and confirms that partitions are quiet. After an error the lag stays as it is.
     fn measure(&mut self, intake: &mut Intake, consumer: &Arc<Consumer>) -> Result<()> {
-        if let Some(Ok(ends)) = Task::poll(&mut self.measuring, Duration::ZERO)? {
+        let measured = Task::poll(&mut self.measuring, Duration::ZERO)?;
+        // A lookup also succeeds after retries, so only the client's errors show a short outage.
+        if matches!(measured, Some(Err(_))) || consumer.last_failure().is_some() {
+            intake.partitions.interrupt_quiet();
+        }
+        if let Some(Ok(ends)) = measured {
             for (partition, (end, _)) in &ends.positions {
                 intake.partitions.set_end(partition, *end);
             }

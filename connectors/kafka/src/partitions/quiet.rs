@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use weir_connectors_support::quiet::QuietPeriod;
+
 use super::{Partitions, State};
 use crate::consumer::{Consumer, Partition, Position};
 
@@ -41,6 +43,14 @@ impl Partitions {
             }
         }
         self.outbox.push_quiet(quiet, ends.requested_ms);
+    }
+
+    pub fn interrupt_quiet(&mut self) {
+        let periods = self
+            .all
+            .iter_mut()
+            .filter_map(|progress| progress.quiet.as_mut());
+        periods.for_each(QuietPeriod::interrupt);
     }
 
     pub fn awaits_quiet(&self) -> bool {

@@ -1,5 +1,7 @@
 //! A scan as a source operator.
 
+use std::collections::BTreeSet;
+
 use weir_connectors_api::{ADVANCE_WHEN_QUIET, ConnectorRegistry, Options};
 use weir_dataflow::schema::encode_schema;
 use weir_dataflow::types::LogicalType;
@@ -133,7 +135,18 @@ fn quiet_advance(
     let column = rel.columns.get(watermark.column);
     let is_instant = column
         .is_some_and(|column| matches!(column.field.logical_type, LogicalType::TimestampLtz(_)));
-    let time_zone = context.coercer.time_zone.clone().filter(|_| !is_instant);
+    // A connector fills a TIMESTAMP metadata column in UTC, whatever the session's zone is.
+    let mut read = BTreeSet::new();
+    if let Some(time) = scan.projection.get(watermark.column) {
+        inputs::collect_inputs(time, &mut read);
+    }
+    let is_utc = read
+        .iter()
+        .filter_map(|index| scan.read.get(*index))
+        .any(|(column, key)| {
+            key.is_some() && matches!(column.field.logical_type, LogicalType::Timestamp(_))
+        });
+    let time_zone = (context.coercer.time_zone.clone()).filter(|_| !is_instant && !is_utc);
     Ok(Some(v1::QuietAdvance {
         after_ms,
         delay_ms,

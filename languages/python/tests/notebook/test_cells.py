@@ -3,9 +3,10 @@
 import os
 import re
 
+import nbformat
 import pytest
 from jupyter_client.manager import start_new_kernel
-from support import ENDLESS, eventually
+from support import ENDLESS, REPOSITORY, eventually
 
 
 class Kernel:
@@ -197,3 +198,20 @@ def test_a_live_notebook_deploys_the_last_run_of_each_cell(service, remote, tmp_
     assert eventually("the row is printed", lambda: [line.message for line in application.logs() if "+I" in line.message]) == ["+I[second]"]
     application.delete()
     remote.sql("DROP TABLE live_shown")
+
+
+def test_the_guide_leads_to_an_application(service, remote, tmp_path):
+    *cells, commands, expected = re.findall(r"```\w+\n(.*?)```", (REPOSITORY / "docs/guides/notebook-to-application.md").read_text(), re.DOTALL)
+    nbformat.write(nbformat.v4.new_notebook(cells=[nbformat.v4.new_code_cell(cell) for cell in cells]), tmp_path / "sizes.ipynb")
+    kernel = Kernel(service.address, tmp_path)
+    try:
+        for number, cell in enumerate(cells):
+            assert "Error" not in kernel.run(cell, cellId=str(number))
+        kernel.run("pass", deletedCells=[str(number) for number in range(len(cells))])
+        shown = kernel.run("%%bash\n" + commands.replace("weir ", "$WEIR_BIN "))
+    finally:
+        kernel.close()
+    assert "sizes: RUNNING" in shown, shown
+    application = remote.applications.get("sizes")
+    eventually("a row is printed", lambda: any(expected.strip() in line.message for line in application.logs()))
+    application.delete()

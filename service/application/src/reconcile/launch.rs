@@ -89,7 +89,9 @@ impl Pass<'_> {
     /// What is known of the sinks in relation to the state that a job starts from.
     fn contents_at(&self, point: Option<&v1::RestorePoint>) -> v1::SinkContents {
         match (point, &self.draft.state.resume) {
-            (None, None) => v1::SinkContents::Complete,
+            (None, None) if self.draft.state.job_id.is_empty() => v1::SinkContents::Complete,
+            // An earlier start without state may have left older output in the sinks.
+            (None, None) => self.draft.state.sink_contents(),
             (Some(point), Some(latest)) if point.path == latest.path => {
                 self.draft.state.sink_contents()
             }
@@ -207,7 +209,7 @@ impl Pass<'_> {
         }
         let runs = self.job_state() == v1::JobState::Running && !progress.on_probation;
         if runs || self.job_has_checkpoint() {
-            keep_start_point(&mut self.draft.state, progress);
+            self.keep_start_point(progress);
             return self.has_started(progress);
         }
         match progress.on_probation {
@@ -236,7 +238,7 @@ impl Pass<'_> {
 
     fn watch_start(&mut self, progress: &mut v1::OperationProgress) {
         if let Some(successor) = self.gives_way_to(progress) {
-            keep_start_point(&mut self.draft.state, progress);
+            self.keep_start_point(progress);
             return self.supersede(progress, successor);
         }
         let cause = match self.job() {
@@ -251,9 +253,25 @@ impl Pass<'_> {
             "version {version} has not started: {cause}; it keeps trying until you {remedy}"
         ));
         let error = error.marking(Action::CorrectOrStop.worded(remedy));
-        keep_start_point(&mut self.draft.state, progress);
+        self.keep_start_point(progress);
         self.draft.add_error(progress.operation_id, &error);
         self.finish_after_snapshot(progress);
+    }
+
+    /// The job stays, so the state that it replaces is no longer the latest.
+    fn keep_start_point(&mut self, progress: &mut v1::OperationProgress) {
+        progress.replaced_plan = None;
+        let state = &mut self.draft.state;
+        let before = std::mem::replace(&mut state.resume, state.started_from.clone());
+        let chosen = state.started_from.as_ref().map(|point| &point.path);
+        // The state that a start names belongs to no version, so a rollback keeps it.
+        let is_final = progress.kind() == Kind::Start
+            && !progress.restore.as_ref().is_none_or(record::is_latest);
+        let own = state
+            .replaced
+            .take()
+            .or(before.filter(|point| point.version != 0));
+        state.replaced = own.filter(|point| !is_final && Some(&point.path) != chosen);
     }
 
     fn has_started(&mut self, progress: &mut v1::OperationProgress) {
@@ -313,24 +331,6 @@ impl Pass<'_> {
         let description = format!("rolling back to version {}", fallback.version);
         self.enter(progress, Step::Launch, &description);
     }
-}
-
-/// The job stays, so the state that it replaces is no longer the latest.
-pub(super) fn keep_start_point(
-    state: &mut v1::ApplicationState,
-    progress: &mut v1::OperationProgress,
-) {
-    progress.replaced_plan = None;
-    let before = std::mem::replace(&mut state.resume, state.started_from.clone());
-    let chosen = state.started_from.as_ref().map(|point| &point.path);
-    // The state that a start names belongs to no version, so a rollback keeps it.
-    let is_final =
-        progress.kind() == Kind::Start && !progress.restore.as_ref().is_none_or(record::is_latest);
-    let own = state
-        .replaced
-        .take()
-        .or(before.filter(|point| point.version != 0));
-    state.replaced = own.filter(|point| !is_final && Some(&point.path) != chosen);
 }
 
 /// For a version that has already run from the latest state, with whatever permission it needed.

@@ -7,7 +7,6 @@ use weir_proto::v1::operation_progress::Step;
 use weir_proto::v1::restore::Kind as RestoreKind;
 
 use super::draft::Draft;
-use super::launch::keep_start_point;
 use super::record::changes_job;
 use super::world::Pass;
 use super::{Decision, Effect, RecordExt as _, Refusal, layout, remainder};
@@ -56,10 +55,11 @@ impl Draft {
     }
 }
 
-/// The record with which a cluster continues after the application's jobs were lost. An operation in progress finds its job
-/// cancelled, and completes or rolls back as it always does then.
+/// The record with which a cluster continues after the application's jobs were lost. `job` is the one that was active. An
+/// operation in progress finds its job cancelled, and completes or rolls back.
 pub fn recovered(
     record: &v1::ApplicationRecord,
+    job: Option<&v1::JobRecord>,
     may_run: bool,
     requested_by: &str,
     now_ms: i64,
@@ -84,8 +84,11 @@ pub fn recovered(
         );
         draft.state.set_desired_state(v1::DesiredState::Stopped);
     } else if draft.state.job_active && draft.state.desired_state() == v1::DesiredState::Running {
+        repeat_launch(
+            &mut draft,
+            job.is_some_and(|job| !job.checkpoints.is_empty()),
+        );
         let state = &mut draft.state;
-        repeat_launch(state);
         let running = v1::Fallback {
             without_profile: false,
             version: state.version,
@@ -130,21 +133,41 @@ pub fn recovered(
 }
 
 /// A job that was starting and cannot be rolled back starts again: from its own checkpoint, or else from the state that its
-/// operation has chosen. `resume` still names the state that the operation replaces.
-fn repeat_launch(state: &mut v1::ApplicationState) {
-    let first = state.queue.first();
-    let starting = first.filter(|first| first.step() == Step::Await && first.fallback.is_none());
-    let Some(mut progress) = starting.cloned() else {
+/// operation has chosen. Until it runs, `resume` still names the state that the operation replaces.
+fn repeat_launch(draft: &mut Draft, has_checkpoint: bool) {
+    let state = &mut draft.state;
+    let first = state.queue.first_mut();
+    let Some(progress) =
+        first.filter(|first| first.step() == Step::Await && first.fallback.is_none())
+    else {
         return;
     };
-    keep_start_point(state, &mut progress);
-    progress.restore = Some(v1::Restore {
-        kind: RestoreKind::Latest.into(),
-        ..Default::default()
-    });
     progress.restarts_job = true;
     progress.set_step(Step::Launch);
-    state.queue[0] = progress;
+    let restore = progress.restore.get_or_insert_default();
+    if has_checkpoint {
+        *restore = v1::Restore::default();
+        progress.replaced_plan = None;
+        return;
+    }
+    // The launch has used up the choice of an earlier deployment.
+    let path = |point: &Option<v1::RestorePoint>| point.as_ref().map(|point| point.path.clone());
+    let chosen = path(&state.started_from);
+    restore.allow_non_restored_state |=
+        (state.started_from.as_ref()).is_some_and(|point| point.allow_non_restored_state);
+    if restore.kind() == RestoreKind::Unspecified && chosen != path(&state.resume) {
+        let snapshot = draft
+            .snapshots
+            .iter()
+            .find(|snapshot| Some(&snapshot.path) == chosen.as_ref());
+        let (kind, source) = match (snapshot, chosen) {
+            (Some(snapshot), _) => (RestoreKind::Snapshot, snapshot.name.clone()),
+            (None, Some(path)) => (RestoreKind::Savepoint, path),
+            (None, None) => (RestoreKind::None, String::new()),
+        };
+        restore.set_kind(kind);
+        restore.source = source;
+    }
 }
 
 /// Makes the locations in a backup relative to the storage in which its directory was found.

@@ -46,34 +46,45 @@ fn a_recovery_resumes_what_was_running_with_exact_output() {
 
 #[test]
 fn a_recovery_keeps_the_state_that_a_start_has_chosen() {
-    for (chosen, is_start) in [
-        (restore(Kind::None, ""), false),
-        (restore(Kind::None, ""), true),
-        (restore(Kind::Snapshot, "old"), false),
-        (restore(Kind::Snapshot, "old"), true),
-    ] {
-        for ticks in 0..40 {
+    let choices = [restore(Kind::None, ""), restore(Kind::Snapshot, "old")];
+    let ways = ["start", "deploy", "deploy, then start"];
+    for (chosen, way) in choices
+        .iter()
+        .flat_map(|chosen| ways.map(|way| (chosen, way)))
+    {
+        for ticks in 0..30 {
             let mut world = World::running(ticks);
             world.complete(take("old"));
             let before = world.outside.committed;
             world.run_until(|world| world.outside.committed > before);
             world.complete(Command::Stop { force: true });
             let replaced = world.state().resume.clone().unwrap().path;
-            let command = if is_start {
-                Command::Start(chosen.clone())
-            } else {
-                let mut deployment = deploy(Code::Good, |_| ());
-                deployment.restore = chosen.clone();
-                Command::Deploy(deployment.into())
+            let mut deployment = deploy(Code::Good, |_| ());
+            deployment.restore = chosen.clone();
+            let command = match way {
+                "start" => Command::Start(chosen.clone()),
+                "deploy" => Command::Deploy(deployment.into()),
+                _ => {
+                    deployment.no_start = true;
+                    world.complete(Command::Deploy(deployment.into()));
+                    Command::Start(Default::default())
+                }
             };
             let id = world.request(command).unwrap().unwrap();
             (0..ticks).for_each(|_| world.tick());
             world.recover(true);
             world.run_until(|world| world.state().queue.is_empty());
 
-            let context = format!("{chosen:?} after {ticks} ticks");
+            let context = format!("{way} from {chosen:?} after {ticks} ticks");
             assert_eq!(world.record().operation(id).unwrap().error, "", "{context}");
             assert!(world.state().job_active, "{context}");
+            if chosen.kind() == Kind::None {
+                assert_ne!(
+                    world.state().sink_contents(),
+                    v1::SinkContents::Complete,
+                    "{context}"
+                );
+            }
             for job in &world.jobs {
                 assert_ne!(job.record.from_savepoint, replaced, "{context}");
             }

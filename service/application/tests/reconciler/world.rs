@@ -221,8 +221,10 @@ impl World {
         for job in self.jobs.iter_mut().filter(|job| !job.has_ended()) {
             job.record.set_state(JobState::Canceled);
         }
+        let mut jobs = self.jobs.iter().map(|job| &job.record);
         self.record = Some(reconcile::recovered(
             self.record(),
+            jobs.find(|job| job.job_id == self.state().job_id),
             may_run,
             "user",
             self.now_ms,

@@ -312,13 +312,14 @@ impl ShardReader {
             .find(|shard| shard.shard_id == self.reading.shard.id))
     }
 
-    /// `read`: the sequence number up to which there is nothing more, if it is told.
+    /// `read`: the sequence number up to which there is nothing more, if it is told. The last response of a closed shard has no
+    /// `inquiry`, because its children may have records.
     async fn deliver(
         &mut self,
         mut fetched: Vec<types::Record>,
         read: Option<String>,
         behind_ms: i64,
-        inquiry: Inquiry,
+        inquiry: Option<Inquiry>,
     ) -> std::result::Result<(), Closed> {
         self.reading.lag.responded(behind_ms);
         if let Err(error) = self.check_expiry(&mut fetched, behind_ms).await {
@@ -342,10 +343,9 @@ impl ShardReader {
         });
         let has_news = last.is_some() || !fetched.is_empty() || !is_reported;
         let mut records = self.filter.apply(fetched);
-        if is_behind || !records.is_empty() {
-            self.interrupt_quiet();
-        } else {
-            self.confirm_quiet(inquiry);
+        match inquiry.filter(|_| !is_behind && records.is_empty()) {
+            Some(inquiry) => self.confirm_quiet(inquiry),
+            None => self.interrupt_quiet(),
         }
         if !has_news {
             return Ok(());

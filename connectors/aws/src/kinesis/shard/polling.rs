@@ -168,7 +168,10 @@ impl ShardReader {
             if outcome == Outcome::Missing {
                 self.report_expiry("records that the application read no longer exist")?;
             }
-            if let Err(closed) = self.deliver(answer.records, None, behind, inquiry).await {
+            if let Err(closed) = self
+                .deliver(answer.records, None, behind, (!is_last).then_some(inquiry))
+                .await
+            {
                 return Ok(closed.into());
             }
             if outcome != Outcome::Ahead {

@@ -112,12 +112,14 @@ impl ShardReader {
                             // A renewal of the subscription skips one event.
                             interval: 2 * HEARTBEAT,
                         };
+                        let children = event.child_shards.filter(|all| !all.is_empty());
+                        let inquiry = children.is_none().then_some(inquiry);
                         if let Err(closed) =
                             self.deliver(event.records, read, behind, inquiry).await
                         {
                             return Ok(closed.into());
                         }
-                        if let Some(children) = event.child_shards.filter(|all| !all.is_empty()) {
+                        if let Some(children) = children {
                             return Ok(Pass::Ended(children));
                         }
                     }

@@ -99,22 +99,24 @@ class SqlMagic:
         self._replaced_cells.clear()
 
     def _remember(self, session: Session, job: Job) -> None:
-        """Also names jobs of this notebook's earlier kernels that write to the same tables."""
+        """Also names the jobs of other kernels that write to the same tables."""
         started = StartedJobs(session.address)
         self._own_jobs.add(job.id)
         try:
             started.add(job.id, self._cell)
         except OSError as error:
             _warn(f"after a restart of the kernel, this cell cannot replace its job: {error}")
-        others = set(started.ids()) - self._own_jobs
+        remembered = set(started.ids())
+        own = self._own_jobs.union(*(entry.jobs for entry in session._recording.entries))
         # A job is named after its sinks.
-        names = {status.job_id: status.name for status in (session.jobs.list() if others else []) if not status.ended}
-        for other in sorted(others):
-            if other not in names:
-                started.remove(other)
-            elif names[other] == names.get(job.id):
-                session._earlier_writers.add(other)
-                _warn(f"job {other} from an earlier kernel still writes to the same table; to stop it, run `weir job cancel {other}`")
+        names = {status.job_id: status.name for status in session.jobs.list() if not status.ended}
+        for ended in remembered - names.keys():
+            started.remove(ended)
+        for other in sorted(names.keys() - own):
+            if names[other] == names.get(job.id):
+                # Any other may be from before the notebook was renamed, or from someone who uses the same table names.
+                session._earlier_writers.update({other} & remembered)
+                _warn(f"job {other} also writes to a table of this name; if an earlier kernel has started it, run `weir job cancel {other}`")
 
     def _run(self, options: Options, text: str) -> None:
         session = self._session()
