@@ -147,7 +147,7 @@ class SqlMagic:
         for warning in caught:
             _warn(str(warning.message))
         for result in results:
-            if result.job is not None and not result.bounded and self._outlives_kernel(session):
+            if self._outlives_kernel(session) and result.job is not None and not result.bounded:
                 self._remember(session, result.job)
         return results
 
