@@ -57,6 +57,7 @@ pub fn source_context(
         schema,
         restored: restored.to_vec(),
         sinks: Vec::new(),
+        needs_whole_deletions: true,
         wait: std::time::Duration::ZERO,
         buffer_bytes: 64 << 20,
         waker: SlotWaker::none(),

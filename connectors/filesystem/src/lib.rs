@@ -154,7 +154,8 @@ pub(crate) fn open_source(
     spec: &v1::Source,
     context: SourceContext,
 ) -> Result<Box<dyn SourceReader>> {
-    let options = SourceOptions::read(options)?;
+    let mut options = SourceOptions::read(options)?;
+    options.format = options.format.for_source(spec, &context)?;
     Ok(Box::new(source::FileReader::open(options, spec, context)?))
 }
 

@@ -132,7 +132,7 @@ impl DecodeError {
     }
 }
 
-/// Bytes of records to columns. Keeps nothing between calls.
+/// Bytes of records to columns. Its rows do not depend on earlier calls.
 pub trait Decoder: Send {
     /// The rows of `records`, in their order.
     fn decode(&mut self, records: &[&[u8]]) -> std::result::Result<Decoded, DecodeError>;

@@ -4,12 +4,13 @@ use std::sync::Arc;
 
 use arrow::datatypes::SchemaRef;
 use weir_connectors_api::options::{nearest, quoted};
-use weir_connectors_api::{Accepts, OptionReader};
+use weir_connectors_api::{Accepts, OptionReader, SourceContext};
 use weir_dataflow::types::LogicalType;
 use weir_dataflow::{Error, Result};
+use weir_proto::v1;
 
 use super::avro::AvroOptions;
-use super::cdc::{CANAL, CdcOptions, DEBEZIUM, MAXWELL};
+use super::cdc::{CANAL, CdcOptions, DEBEZIUM, MAXWELL, OldRowCheck};
 use super::confluent::ConfluentOptions;
 use super::container::{AvroFiles, Container, ParquetFiles};
 use super::csv::{CsvDecoder, CsvEncoder, CsvOptions};
@@ -40,7 +41,10 @@ const FLINKS_OTHERS: &[&str] = &["ogg-json", "orc"];
 
 /// A format with its options.
 #[derive(Debug, Clone)]
-pub struct Format(Kind);
+pub struct Format {
+    kind: Kind,
+    old_rows: Option<OldRowCheck>,
+}
 
 #[derive(Debug, Clone)]
 enum Kind {
@@ -101,7 +105,10 @@ impl Format {
             "raw" => Kind::Raw(RawOptions::read(options, &inner)?),
             _ => return Err(unknown(&key, name)),
         };
-        Ok(Some(Self(kind)))
+        Ok(Some(Self {
+            kind,
+            old_rows: None,
+        }))
     }
 
     /// As [`Self::read`], refusing absence.
@@ -119,9 +126,20 @@ impl Format {
         }
     }
 
+    /// The format of a running source. The decoders of a changelog then refuse deletions that lack values which the job needs.
+    ///
+    /// # Errors
+    /// If `spec` has an invalid schema.
+    pub fn for_source(mut self, spec: &v1::Source, context: &SourceContext) -> Result<Self> {
+        if self.emits_updates() && context.needs_whole_deletions {
+            self.old_rows = Some(OldRowCheck::new(spec, context)?);
+        }
+        Ok(self)
+    }
+
     /// Its name in SQL.
     pub fn name(&self) -> &'static str {
-        match &self.0 {
+        match &self.kind {
             Kind::Avro(_) => "avro",
             Kind::AvroGlue(_) => "avro-glue",
             Kind::AvroConfluent(_) => "avro-confluent",
@@ -138,7 +156,7 @@ impl Format {
 
     /// Whether decoded rows may be other than `+I`.
     pub fn emits_updates(&self) -> bool {
-        matches!(self.0, Kind::DebeziumAvro(_) | Kind::CdcJson(_))
+        matches!(self.kind, Kind::DebeziumAvro(_) | Kind::CdcJson(_))
     }
 
     /// Checks that a source with this format can leave a record out on command.
@@ -158,7 +176,7 @@ impl Format {
 
     /// The read-only metadata columns that the format provides. Their keys start with `value.`.
     pub fn value_metadata(&self) -> Vec<(String, LogicalType)> {
-        match &self.0 {
+        match &self.kind {
             Kind::CdcJson(options) => options.metadata(),
             _ => Vec::new(),
         }
@@ -166,12 +184,12 @@ impl Format {
 
     /// Whether records are binary and have no delimiter, so that only a message queue can keep them apart.
     pub fn needs_message_queue(&self) -> bool {
-        self.schema_registry().is_some() || matches!(self.0, Kind::Protobuf(_))
+        self.schema_registry().is_some() || matches!(self.kind, Kind::Protobuf(_))
     }
 
     /// The changelogs that it can write.
     pub fn accepts(&self) -> Accepts {
-        match self.0 {
+        match self.kind {
             Kind::DebeziumAvro(_) | Kind::CdcJson(_) => Accepts::All,
             _ => Accepts::InsertOnly,
         }
@@ -179,7 +197,7 @@ impl Format {
 
     /// Set if records are decoded and encoded with schemas that must be asked for first, where the connector does I/O.
     pub fn schema_registry(&self) -> Option<&Arc<Registry>> {
-        match &self.0 {
+        match &self.kind {
             Kind::AvroConfluent(options) | Kind::DebeziumAvro(options) => Some(options.registry()),
             Kind::AvroGlue(options) => Some(options.registry()),
             Kind::Framed(options) => Some(options.registry()),
@@ -189,7 +207,7 @@ impl Format {
 
     /// Set if files of this format hold rows in blocks of their own: then [`Self::framing`] says nothing of files.
     pub fn container(&self) -> Option<Container> {
-        match &self.0 {
+        match &self.kind {
             Kind::Avro(options) => Some(Container::Avro(AvroFiles(options.clone()))),
             Kind::Parquet(files) => Some(Container::Parquet(files.clone())),
             _ => None,
@@ -198,17 +216,17 @@ impl Format {
 
     /// Whether a file's first record is none of its rows.
     pub fn has_header(&self) -> bool {
-        matches!(&self.0, Kind::Csv(options) if options.ignore_first_line)
+        matches!(&self.kind, Kind::Csv(options) if options.ignore_first_line)
     }
 
     /// Whether a file could start with a header line that the options do not declare.
     pub fn may_have_undeclared_header(&self) -> bool {
-        matches!(&self.0, Kind::Csv(options) if !options.ignore_first_line)
+        matches!(&self.kind, Kind::Csv(options) if !options.ignore_first_line)
     }
 
     /// How records stand in a file.
     pub fn framing(&self) -> Framing {
-        match &self.0 {
+        match &self.kind {
             Kind::Csv(options) => match options.quote {
                 Some(quote) => Framing::QuotedLines {
                     quote,
@@ -227,7 +245,22 @@ impl Format {
     /// # Errors
     /// For types that the format has no text for.
     pub fn decoder(&self, read: &SchemaRef, table: &SchemaRef) -> Result<Box<dyn Decoder>> {
-        Ok(match &self.0 {
+        let (check, dialect, origin) = match (&self.old_rows, &self.kind) {
+            (Some(check), Kind::CdcJson(options)) => {
+                (check, options.dialect(), options.origin_decoder()?)
+            }
+            (Some(check), Kind::DebeziumAvro(options)) => {
+                (check, &DEBEZIUM, options.origin_decoder()?)
+            }
+            _ => return self.unchecked_decoder(read, table),
+        };
+        check.decoder(dialect, origin, read, table, |read| {
+            self.unchecked_decoder(read, table)
+        })
+    }
+
+    fn unchecked_decoder(&self, read: &SchemaRef, table: &SchemaRef) -> Result<Box<dyn Decoder>> {
+        Ok(match &self.kind {
             Kind::Avro(options) => options.decoder(read, table)?,
             Kind::AvroConfluent(options) => options.decoder(read)?,
             Kind::Framed(options) => options.decoder(read)?,
@@ -247,7 +280,7 @@ impl Format {
     /// # Errors
     /// For types that the format has no text for.
     pub fn encoder(&self, schema: &SchemaRef) -> Result<Box<dyn Encoder>> {
-        Ok(match &self.0 {
+        Ok(match &self.kind {
             Kind::Avro(options) => options.encoder(schema)?,
             Kind::AvroConfluent(options) => options.encoder(schema)?,
             Kind::Framed(options) => options.encoder(schema)?,

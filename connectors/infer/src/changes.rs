@@ -54,7 +54,7 @@ pub fn note_partial_deletions(table: &mut Table, events: &[&Json<'_>]) {
     };
     if !old_rows.is_empty() && fields.iter().any(|(name, _)| is_left_out(name)) {
         table.note(
-            "Deletions seem to have only the key, so deleted rows would stay. Set REPLICA IDENTITY FULL in PostgreSQL, \
+            "Deletions seem to have only the key, which fails the job or leaves deleted rows in the result. Set REPLICA IDENTITY FULL in PostgreSQL, \
              or add the PRIMARY KEY and set 'table.exec.source.cdc-events-duplicate'.",
         );
     }

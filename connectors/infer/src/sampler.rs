@@ -97,6 +97,7 @@ impl Sampler {
             restored: Vec::new(),
             replay: None,
             sinks: Vec::new(),
+            needs_whole_deletions: false,
             wait: Duration::ZERO,
             buffer_bytes: 32 << 20,
             waker,

@@ -86,7 +86,8 @@ impl KafkaSource {
         options.check_group(&spec.connector)?;
         let layout = Layout::with_metadata_of_values(&context.schema);
         let table = decode_schema(&spec.table_schema)?;
-        let format = RecordFormat::read(&reader, &table, &spec.primary_key)?;
+        let mut format = RecordFormat::read(&reader, &table, &spec.primary_key)?;
+        format.value = format.value.for_source(spec, &context)?;
         let decoder = RecordDecoder::new(&format, layout.physical(), &table)?;
         let wanted = Wanted {
             keys: decoder.reads_keys(),

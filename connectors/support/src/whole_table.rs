@@ -146,6 +146,7 @@ impl Reading {
             schema: Arc::clone(&schema),
             restored: Vec::new(),
             sinks: Vec::new(),
+            needs_whole_deletions: false,
             wait: std::time::Duration::ZERO,
             // The whole table is kept in memory anyway.
             buffer_bytes: usize::MAX,

@@ -5,6 +5,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 pub mod artifacts;
+pub mod deletions;
 pub mod hosted;
 mod job;
 pub mod properties;

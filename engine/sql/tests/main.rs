@@ -1,6 +1,7 @@
 //! The planner's integration tests, in one binary to save link time.
 
 mod advice;
+mod deletions;
 mod functions;
 mod keywords;
 mod latency;

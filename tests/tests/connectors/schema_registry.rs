@@ -208,6 +208,31 @@ fn written_schemas_are_registered_as_flink_derives_them() {
 }
 
 #[test]
+fn a_deletion_that_has_only_the_key_is_refused() {
+    let kafka = SharedKafka::connect().unwrap();
+    let (brokers, registry) = (kafka.address(), SchemaRegistry::start().unwrap());
+    create_topic(&brokers, "key-only", 1).unwrap();
+    let table = table(&brokers, &registry, "key-only", "id INT, qty INT", "")
+        .replace("avro-confluent", "debezium-avro-confluent");
+    let row = json!({"type": "record", "name": "Value", "fields": [{"name": "id", "type": "int"}, {"name": "qty", "type": "int"}]});
+    let source = json!({"type": "record", "name": "Source", "fields": [{"name": "table", "type": "string"}]});
+    let envelope = json!({"type": "record", "name": "Envelope", "fields": [
+        {"name": "before", "type": ["null", row]},
+        {"name": "after", "type": ["null", "Value"]},
+        {"name": "source", "type": source},
+        {"name": "op", "type": "string"},
+    ]});
+    let schema = registry.register("key-only-value", &envelope);
+    let order = |qty| [long(1), long(1), long(qty)].concat();
+    let records = [
+        record(schema, &[long(0), order(5), text("orders"), text("c")]),
+        record(schema, &[order(0), long(0), text("orders"), text("d")]),
+    ];
+    produce_bytes(&brokers, "key-only", &records).unwrap();
+    sql(&format!("{table} SELECT SUM(qty) FROM t;")).refuses(&["offset 1", "REPLICA IDENTITY"]);
+}
+
+#[test]
 fn change_events_are_written_and_read_back() {
     let kafka = SharedKafka::connect().unwrap();
     let (brokers, registry) = (kafka.address(), SchemaRegistry::start().unwrap());

@@ -265,9 +265,13 @@ impl<'a> Picker<'a> {
             let mut cells = column.cells[start..].iter();
             if cells.any(|(side, row)| column.sides[*side].is_null(*row)) {
                 let name = column.field.name();
-                return Err(format!(
-                    "field '{name}' is null or missing, and its column is NOT NULL"
-                ));
+                let mut reason =
+                    format!("field '{name}' is null or missing, and its column is NOT NULL");
+                if self.kinds.last() == Some(&RowKind::Delete) {
+                    reason += "; if deletions have only the key, ";
+                    reason += &self.dialect.partial_row_advice();
+                }
+                return Err(reason);
             }
         }
         Ok(())

@@ -31,6 +31,8 @@ pub struct Dialect {
     pub(super) after: &'static str,
     /// The field with one of [`Self::operations`].
     pub(super) operation: &'static str,
+    /// The field that names the changed table. Weir and Flink do not write it.
+    pub(crate) origin: &'static str,
     pub(super) operations: &'static [(&'static str, Operation)],
     /// Whether `before` and `after` are arrays of rows.
     pub(super) has_row_arrays: bool,
@@ -38,6 +40,8 @@ pub struct Dialect {
     pub(super) before_is_partial: bool,
     /// Appended to the error for a missing `before` row.
     pub(super) missing_before_hint: &'static str,
+    /// How to make the database send all columns of a deleted row.
+    whole_rows_hint: &'static str,
     pub(super) has_schema_include: bool,
     pub(super) has_table_filter: bool,
     pub(super) metadata: &'static [Metadata],
@@ -55,6 +59,14 @@ impl Dialect {
             Field::new(self.after, side, true),
             Field::new(self.operation, DataType::Utf8, true),
         ]
+    }
+
+    /// What to do about deletions that have only the key.
+    pub(super) fn partial_row_advice(&self) -> String {
+        format!(
+            "{}, or declare the PRIMARY KEY and set 'table.exec.source.cdc-events-duplicate' = 'true'",
+            self.whole_rows_hint
+        )
     }
 
     /// The type of `before` and `after`.
@@ -87,6 +99,7 @@ pub(crate) static DEBEZIUM: Dialect = Dialect {
     before: "before",
     after: "after",
     operation: "op",
+    origin: "source",
     operations: &[
         ("c", Operation::Insert),
         ("r", Operation::Insert),
@@ -96,6 +109,7 @@ pub(crate) static DEBEZIUM: Dialect = Dialect {
     has_row_arrays: false,
     before_is_partial: false,
     missing_before_hint: "; for PostgreSQL, set REPLICA IDENTITY of the table to FULL",
+    whole_rows_hint: "set REPLICA IDENTITY FULL on the table in PostgreSQL",
     has_schema_include: true,
     has_table_filter: false,
     metadata: &[
@@ -132,6 +146,7 @@ pub(crate) static CANAL: Dialect = Dialect {
     before: "old",
     after: "data",
     operation: "type",
+    origin: "table",
     operations: &[
         ("INSERT", Operation::Insert),
         ("UPDATE", Operation::Update),
@@ -141,6 +156,7 @@ pub(crate) static CANAL: Dialect = Dialect {
     has_row_arrays: true,
     before_is_partial: true,
     missing_before_hint: "",
+    whole_rows_hint: "set binlog_row_image to FULL in MySQL",
     has_schema_include: false,
     has_table_filter: true,
     metadata: &[
@@ -160,6 +176,7 @@ pub(crate) static MAXWELL: Dialect = Dialect {
     before: "old",
     after: "data",
     operation: "type",
+    origin: "table",
     operations: &[
         ("insert", Operation::Insert),
         ("update", Operation::Update),
@@ -168,6 +185,7 @@ pub(crate) static MAXWELL: Dialect = Dialect {
     has_row_arrays: false,
     before_is_partial: true,
     missing_before_hint: "",
+    whole_rows_hint: "set binlog_row_image to FULL in MySQL",
     has_schema_include: false,
     has_table_filter: false,
     metadata: &[

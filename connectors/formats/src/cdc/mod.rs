@@ -9,6 +9,7 @@ mod dialect;
 mod encode;
 mod filter;
 mod metadata;
+mod old_rows;
 mod sides;
 #[cfg(test)]
 mod tests;
@@ -23,6 +24,7 @@ use encode::JsonChangeEncoder;
 pub(super) use encode::debezium_encoder;
 use filter::{RecordFilter, TableFilter};
 pub use metadata::is_of_value;
+pub(super) use old_rows::OldRowCheck;
 use weir_connectors_api::OptionReader;
 use weir_dataflow::types::LogicalType;
 use weir_dataflow::{Error, Result};
@@ -58,6 +60,10 @@ impl CdcOptions {
                 false => None,
             },
         })
+    }
+
+    pub(super) fn dialect(&self) -> &'static Dialect {
+        self.dialect
     }
 
     pub(super) fn name(&self) -> &'static str {
@@ -102,6 +108,17 @@ impl CdcOptions {
             changed,
             ignore_errors: self.json.ignore_parse_errors,
         }))
+    }
+
+    /// Decodes the field that names an event's table, or a wrapper that only Kafka Connect writes.
+    pub(super) fn origin_decoder(&self) -> Result<Box<dyn Decoder>> {
+        let name = if self.schema_include {
+            PAYLOAD
+        } else {
+            self.dialect.origin
+        };
+        let origin = Schema::new(vec![Field::new(name, DataType::Utf8, true)]);
+        Ok(Box::new(JsonDecoder::new(Arc::new(origin), &self.json)?))
     }
 
     pub(super) fn encoder(&self, schema: &SchemaRef) -> Result<Box<dyn Encoder>> {

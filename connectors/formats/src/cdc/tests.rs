@@ -257,6 +257,9 @@ fn null_in_a_not_null_column_names_the_record() {
         error.record == 1 && error.reason.contains("'a'"),
         "{error:?}"
     );
+    let deletion = decoder.decode(&[br#"{"type":"delete","data":{"b":2}}"#]);
+    let error = deletion.map(rows).unwrap_err();
+    assert!(error.reason.contains("only the key"), "{error:?}");
 }
 
 #[test]

@@ -6,7 +6,7 @@ mod registry;
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 
-use arrow::datatypes::SchemaRef;
+use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 
 use super::schema_registry::Language;
 pub(super) use framed::FramedOptions;
@@ -15,7 +15,7 @@ use weir_connectors_api::{OptionReader, SecretOption};
 use weir_dataflow::Result;
 
 use super::avro::{AvroOptions, TimestampMapping, projected, spelled_out};
-use super::cdc::{debezium_decoder, debezium_encoder};
+use super::cdc::{DEBEZIUM, debezium_decoder, debezium_encoder};
 use super::schema_registry::{Registry, RegistryDecoder, RegistryEncoder, Service, WriterSchema};
 use super::{Decoder, Encoder};
 
@@ -142,6 +142,17 @@ impl ConfluentOptions {
                 self.registry_decoder(envelope)?.skipping_empty_records(),
             ))
         })
+    }
+
+    /// Decodes the field of Debezium events that names their table. A given schema need not have it.
+    pub(crate) fn origin_decoder(&self) -> Result<Box<dyn Decoder>> {
+        let table = Field::new("table", DataType::Utf8, true);
+        let origin = Schema::new(vec![Field::new_struct(DEBEZIUM.origin, vec![table], true)]);
+        let derived = Self {
+            schema: None,
+            ..self.clone()
+        };
+        derived.decoder(&Arc::new(origin))
     }
 
     /// Encodes Debezium events with rows of this schema.

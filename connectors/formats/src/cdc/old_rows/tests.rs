@@ -1,0 +1,217 @@
+use arrow::datatypes::{DataType, SchemaRef};
+use bytes::Bytes;
+use weir_connectors_api::testing::{options, source_context};
+use weir_connectors_api::{OptionReader, SourceContext};
+use weir_dataflow::schema::encode_schema;
+use weir_dataflow::testing::schema;
+use weir_proto::v1;
+
+use super::history::MAX_ROWS;
+use crate::{Decoder, Format};
+
+const ALL: [usize; 3] = [0, 1, 2];
+const KEYED: &[u32] = &[0];
+const KEYLESS: &[u32] = &[];
+const FIRST: &str = r#"c {"id":1,"qty":5,"state":"paid"}"#;
+const SECOND: &str = r#"c {"id":2,"qty":null,"state":null}"#;
+
+struct Source {
+    decoder: Box<dyn Decoder>,
+    context: SourceContext,
+}
+
+fn table() -> SchemaRef {
+    schema(&[
+        ("id", DataType::Int32),
+        ("qty", DataType::Int32),
+        ("state", DataType::Utf8),
+    ])
+}
+
+impl Source {
+    fn open(
+        connector: &str,
+        format: &str,
+        key: &[u32],
+        read: &[usize],
+        restored: &[Bytes],
+    ) -> Self {
+        let read = SchemaRef::new(table().project(read).unwrap());
+        let context = source_context(read.clone(), 0, 1, restored);
+        let spec = v1::Source {
+            connector: connector.to_owned(),
+            table_schema: encode_schema(&table()),
+            primary_key: key.to_vec(),
+            ..Default::default()
+        };
+        let options = options(&[("format", format)]);
+        let format = Format::required(&OptionReader::new("test", &options), "").unwrap();
+        let format = format.for_source(&spec, &context).unwrap();
+        Self {
+            decoder: format.decoder(&read, &table()).unwrap(),
+            context,
+        }
+    }
+
+    fn new(key: &[u32], read: &[usize]) -> Self {
+        Self::open("kafka", "debezium-json", key, read, &[])
+    }
+
+    fn restored(key: &[u32]) -> Self {
+        Self::open("kafka", "debezium-json", key, &ALL, &[Bytes::new()])
+    }
+
+    /// Each change is `c ROW`, `d ROW` or a whole event. Returns the error's reason.
+    fn read(&mut self, changes: &[&str]) -> Option<String> {
+        let events = Vec::from_iter(changes.iter().map(|change| match change.split_at(2) {
+            ("c ", row) => format!(r#"{{"after":{row},"op":"c","source":{{}}}}"#),
+            ("d ", row) => format!(r#"{{"before":{row},"op":"d"}}"#),
+            _ => (*change).to_owned(),
+        }));
+        let records = Vec::from_iter(events.iter().map(String::as_bytes));
+        let error = self.decoder.decode(&records).err()?;
+        assert_eq!(error.record, changes.len() - 1);
+        Some(error.reason)
+    }
+
+    fn warnings(&self) -> Vec<v1::ConnectorWarning> {
+        self.context.info.row_problems.warnings()
+    }
+}
+
+#[test]
+fn a_deletion_that_has_only_the_key_is_refused() {
+    for deletion in [
+        r#"d {"id":1}"#,
+        r#"d {"id":1,"qty":null,"state":null}"#,
+        r#"d {"id":1,"qty":0,"state":""}"#,
+    ] {
+        for key in [KEYED, KEYLESS] {
+            for read in [&ALL[..], &[1]] {
+                let mut source = Source::new(key, read);
+                assert_eq!(source.read(&[FIRST, SECOND]), None);
+                // This one equals its row, and proves nothing.
+                let reason = source.read(&[r#"d {"id":2}"#, deletion]).unwrap();
+                assert!(
+                    reason.contains("'qty'") && reason.contains("REPLICA IDENTITY"),
+                    "{reason}"
+                );
+            }
+        }
+    }
+}
+
+#[test]
+fn a_key_finds_the_row_despite_defaults_and_restores() {
+    let deletion = r#"d {"id":1,"qty":0,"state":"new"}"#;
+    let reason = Source::new(KEYED, &[2]).read(&[FIRST, deletion]).unwrap();
+    assert!(reason.contains("'state'"), "{reason}");
+    assert!(Source::restored(KEYED).read(&[FIRST, deletion]).is_some());
+}
+
+#[test]
+fn whole_rows_may_have_nulls_and_zeros() {
+    let emptied = r#"{"before":{"id":1,"qty":5,"state":"paid"},"after":{"id":1,"qty":0},"op":"u"}"#;
+    for key in [KEYED, KEYLESS] {
+        let mut source = Source::new(key, &ALL);
+        let changes = [
+            FIRST,
+            SECOND,
+            r#"d {"id":2}"#,
+            // The source has started after this row's insertion.
+            r#"d {"id":3,"qty":null,"state":null}"#,
+            emptied,
+            r#"d {"id":1,"qty":0}"#,
+        ];
+        assert_eq!(source.read(&changes), None);
+        assert_eq!(source.warnings(), []);
+    }
+}
+
+#[test]
+fn columns_that_are_not_read_cause_no_error() {
+    assert_eq!(
+        Source::new(KEYED, &[0]).read(&[FIRST, r#"d {"id":1}"#]),
+        None
+    );
+    let invalid = r#"c {"id":1,"qty":"many"}"#;
+    assert_eq!(Source::new(KEYED, &[0, 2]).read(&[invalid]), None);
+}
+
+#[test]
+fn a_deletion_of_an_unknown_row_causes_a_warning_until_one_is_whole() {
+    // Without a key, a row from before the restore can have this ID too.
+    for (key, deletion) in [(KEYED, r#"d {"id":9}"#), (KEYLESS, r#"d {"id":1}"#)] {
+        let mut source = Source::restored(key);
+        assert_eq!(source.read(&[FIRST, deletion]), None);
+        let warnings = source.warnings();
+        assert!(
+            warnings[0].cause.contains("'qty'") && warnings[0].next_step.contains("REPLICA"),
+            "{warnings:?}"
+        );
+        assert_eq!(source.read(&[r#"d {"id":8,"qty":1,"state":"new"}"#]), None);
+        assert_eq!(source.warnings(), []);
+    }
+}
+
+#[test]
+fn only_the_first_rows_are_remembered() {
+    let mut source = Source::new(KEYED, &[1]);
+    let rows = Vec::from_iter((0..=MAX_ROWS).map(|id| format!(r#"c {{"id":{id},"qty":1}}"#)));
+    assert_eq!(
+        source.read(&Vec::from_iter(rows.iter().map(String::as_str))),
+        None
+    );
+    assert_eq!(
+        source.read(&[FIRST, &format!(r#"d {{"id":{MAX_ROWS}}}"#)]),
+        None
+    );
+    assert_eq!(source.warnings().len(), 1);
+    assert!(source.read(&[FIRST, r#"d {"id":7}"#]).is_some());
+}
+
+#[test]
+fn changes_that_may_be_out_of_order_are_not_compared() {
+    let written = r#"{"after":{"id":1,"qty":5},"op":"c"}"#;
+    let update = r#"{"before":{"id":2},"after":{"id":2},"op":"u"}"#;
+    let deletion = r#"d {"id":1}"#;
+    let files = || Source::open("filesystem", "debezium-json", KEYED, &ALL, &[]);
+    assert_eq!(Source::new(KEYED, &ALL).read(&[written, deletion]), None);
+    assert!(files().read(&[written, deletion]).is_some());
+    for (mut source, earlier, is_refused) in [
+        (files(), &[written][..], false),
+        (files(), &[FIRST], true),
+        (files(), &[FIRST, SECOND, update], false),
+    ] {
+        assert_eq!(source.read(earlier), None);
+        source.decoder.start_file();
+        assert_eq!(
+            source.read(&[deletion]).is_some(),
+            is_refused,
+            "{earlier:?}"
+        );
+    }
+}
+
+#[test]
+fn minimal_row_images_of_mysql_are_refused() {
+    for (format, events) in [
+        (
+            "canal-json",
+            [
+                r#"{"data":[{"id":"1","qty":"5"}],"table":"t","type":"INSERT"}"#,
+                r#"{"data":[{"id":"1"}],"type":"DELETE"}"#,
+            ],
+        ),
+        (
+            "maxwell-json",
+            [
+                r#"{"data":{"id":1,"qty":5},"table":"t","type":"insert"}"#,
+                r#"{"data":{"id":1},"type":"delete"}"#,
+            ],
+        ),
+    ] {
+        let reason = Source::open("kafka", format, KEYLESS, &ALL, &[]).read(&events);
+        assert!(reason.unwrap().contains("binlog_row_image"));
+    }
+}

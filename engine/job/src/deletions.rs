@@ -1,0 +1,151 @@
+//! Whether a job's result depends on more of a deleted row than its key.
+
+use std::collections::BTreeSet;
+
+use weir_dataflow::schema::decode_schema;
+use weir_proto::v1::{self, expression_node, operator::Kind};
+
+/// False if the job is also correct when the deletions of the source `uid` have only the table's primary key.
+pub fn needs_whole_rows(graph: &v1::JobGraph, uid: &str) -> bool {
+    let start = graph.vertices.iter().find_map(|vertex| {
+        let head = vertex.chain.first().filter(|head| head.uid == uid)?;
+        match &head.kind {
+            Some(Kind::Source(source)) => Some((vertex, source)),
+            _ => None,
+        }
+    });
+    let Some((vertex, source)) = start else {
+        return false;
+    };
+    let Some(known) = Known::of_source(source) else {
+        return true;
+    };
+    let mut pending = BTreeSet::from([(vertex.id, 0, known)]);
+    let mut visited = BTreeSet::new();
+    'paths: while let Some(entry) = pending.pop_first() {
+        if !visited.insert(entry.clone()) {
+            continue;
+        }
+        let (id, mut input, mut known) = entry;
+        let vertices = graph.vertices.iter().filter(|vertex| vertex.id == id);
+        let operators = vertices.flat_map(|vertex| &vertex.chain);
+        for kind in operators.filter_map(|operator| operator.kind.as_ref()) {
+            match known.through(kind, input) {
+                Outcome::Passed(output) => (input, known) = (0, output),
+                Outcome::Applied => continue 'paths,
+                Outcome::Lost => return true,
+            }
+        }
+        let edges = graph.row_edges().filter(|edge| edge.source_vertex == id);
+        pending.extend(edges.map(|edge| (edge.target_vertex, edge.target_input, known.clone())));
+    }
+    false
+}
+
+/// What an operator makes of a deletion that has only the key.
+enum Outcome {
+    Passed(Known),
+    /// It has the same effect as the whole row.
+    Applied,
+    Lost,
+}
+
+/// For each column, whether it is computed from the key alone.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Known(Vec<bool>);
+
+impl Known {
+    /// Of the columns that the connector delivers.
+    fn of_source(source: &v1::Source) -> Option<Self> {
+        let table = decode_schema(&source.table_schema).ok()?;
+        let read = decode_schema(&source.read_schema).ok()?;
+        // A metadata column is not in the table's schema, and does not come from the old row.
+        let is_known = |name: &str| {
+            let place = table.index_of(name).ok();
+            place.is_none_or(|place| source.primary_key.contains(&(place as u32)))
+        };
+        let fields = read.fields().iter();
+        Some(Self(fields.map(|field| is_known(field.name())).collect()))
+    }
+
+    fn has(&self, columns: &[u32]) -> bool {
+        let is_known = |column: &u32| self.0.get(*column as usize) == Some(&true);
+        columns.iter().all(is_known)
+    }
+
+    fn has_key(&self, key: &[u32]) -> bool {
+        !key.is_empty() && self.has(key)
+    }
+
+    /// The columns of an expression from job graph version 1 are not visible. It gets the benefit of the doubt.
+    fn computes(&self, expr: Option<&v1::Expr>) -> bool {
+        let expression = expr.and_then(|expr| expr.expression.as_ref());
+        let mut nodes = expression.iter().flat_map(|expression| &expression.nodes);
+        nodes.all(|node| match &node.kind {
+            Some(expression_node::Kind::Column(column)) => self.has(&[column.index]),
+            _ => true,
+        })
+    }
+
+    fn project(&self, projection: &[v1::NamedExpr]) -> Self {
+        let columns = projection.iter();
+        Self(Vec::from_iter(
+            columns.map(|column| self.computes(column.expr.as_ref())),
+        ))
+    }
+
+    fn through(self, kind: &Kind, input: u32) -> Outcome {
+        if !self.0.contains(&false) {
+            return Outcome::Applied;
+        }
+        let is_applied = match kind {
+            Kind::Source(source) => {
+                let output = if source.projection.is_empty() {
+                    self
+                } else {
+                    self.project(&source.projection)
+                };
+                if output.computes(source.filter.as_ref()) {
+                    return Outcome::Passed(output);
+                }
+                false
+            }
+            Kind::Calc(calc) if self.computes(calc.filter.as_ref()) => {
+                return Outcome::Passed(self.project(&calc.projection));
+            }
+            // These append columns.
+            Kind::PythonCalc(_) => return Outcome::Passed(self),
+            Kind::LookupJoin(join)
+                if join.kind() == v1::JoinKind::Left
+                    || (self.has(&join.left_keys) && join.condition.is_none()) =>
+            {
+                return Outcome::Passed(self);
+            }
+            Kind::Conform(conform) => {
+                let columns = conform.columns.iter();
+                let known = columns.map(|column| self.has(column.input.as_slice()));
+                return Outcome::Passed(Self(known.collect()));
+            }
+            Kind::Sink(sink) => self.has_key(&sink.primary_key),
+            Kind::SinkGate(gate) => self.has_key(&gate.key_columns),
+            Kind::ChangelogNormalize(normalize) => self.has_key(&normalize.key_columns),
+            Kind::TemporalJoin(_) => input == 1,
+            Kind::Rank(rank) => {
+                let key = rank.upsert_key.as_ref();
+                self.has(&rank.partition_columns) && key.is_some_and(|key| self.has(&key.columns))
+            }
+            Kind::Join(join) if input == 0 => {
+                self.has(&join.left_keys) && self.has_key(&join.left_primary_key)
+            }
+            Kind::Join(join) => self.has(&join.right_keys) && self.has_key(&join.right_primary_key),
+            Kind::MultiJoin(join) => (join.inputs.get(input as usize))
+                .is_some_and(|side| self.has(&side.keys) && self.has_key(&side.primary_key)),
+            _ => false,
+        };
+        if is_applied {
+            Outcome::Applied
+        } else {
+            Outcome::Lost
+        }
+    }
+}
