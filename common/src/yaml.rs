@@ -17,6 +17,48 @@ pub struct YamlError {
     pub line: Option<usize>,
 }
 
+impl YamlError {
+    /// Adds what usually corrects a syntax error in such a line of `text`.
+    #[must_use]
+    pub fn with_advice(self, text: &str) -> Self {
+        let Self {
+            mut message,
+            mut line,
+        } = self;
+        let is_tabbed = |source: &str| source.trim_start_matches(' ').starts_with('\t');
+        // The parser reports a tab at the value before it.
+        if let Some(before) = line
+            && message.contains("tab")
+            && let Some(skipped) = text
+                .lines()
+                .skip(before.saturating_sub(1))
+                .position(is_tabbed)
+        {
+            line = Some(before + skipped);
+        }
+        let source = line.and_then(|line| text.lines().nth(line.saturating_sub(1)));
+        let source = source.unwrap_or_default();
+        if is_tabbed(source) {
+            message.push_str("; indent with spaces instead of tabs");
+        } else if source.starts_with("```") {
+            message.push_str("; remove the Markdown code fence");
+        } else if source.contains(": *") || source.contains(": @") {
+            message.push_str("; put quotes around a value that begins with '*' or '@'");
+        } else if source.contains("{{") {
+            message.push_str("; put quotes around a value that contains braces");
+        }
+        Self { message, line }
+    }
+}
+
+/// An addition to any error about `text`, or an empty string. Such spaces come with text copied from a web page, and look like others.
+pub fn non_breaking_space_note(text: &str) -> String {
+    let index = text.lines().position(|line| line.contains('\u{a0}'));
+    index.map_or_else(String::new, |index| {
+        format!(" (line {} contains a non-breaking space)", index + 1)
+    })
+}
+
 impl From<serde_saphyr::Error> for YamlError {
     fn from(error: serde_saphyr::Error) -> Self {
         let mut message = error.render_with_formatter(&UserMessageFormatter);

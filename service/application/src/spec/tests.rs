@@ -223,6 +223,20 @@ fn an_error_names_the_line_and_the_field() {
 }
 
 #[test]
+fn a_number_may_have_quotes() {
+    let fields = |quote: &str| {
+        let text = "parallelism: ~2~\nautoscaling: {min: ~1~, max: ~8~}\nsnapshots: {keep: ~3~}\n";
+        parse(&format!("{HEAD}{}", text.replace('~', quote))).unwrap()
+    };
+    assert_eq!(fields("\""), fields(""));
+    assert_eq!(fields("'"), fields(""));
+    for value in ["\"two\"", "\"1.5\"", "\"-1\"", "010"] {
+        let error = parse(&format!("{HEAD}parallelism: {value}\n")).unwrap_err();
+        assert!(error.to_string().contains("whole number"), "{error}");
+    }
+}
+
+#[test]
 fn an_incomplete_document_is_rejected() {
     for (text, expected) in [
         ("", "expected an application file"),

@@ -20,10 +20,7 @@ const SUGGESTION_DISTANCE: usize = 3;
 
 pub(super) fn parse(text: &str) -> Result<ApplicationFile, SpecError> {
     deserialize(text).map_err(|mut error| {
-        // They come with text copied from a web page, and look like spaces.
-        if let Some(index) = text.lines().position(|line| line.contains('\u{a0}')) {
-            error.message += &format!(" (line {} contains a non-breaking space)", index + 1);
-        }
+        error.message += &yaml::non_breaking_space_note(text);
         error.located(text)
     })
 }
@@ -51,32 +48,7 @@ fn deserialize(text: &str) -> Result<ApplicationFile, SpecError> {
 }
 
 fn syntax_error(error: YamlError, text: &str) -> SpecError {
-    let YamlError {
-        mut message,
-        mut line,
-    } = error;
-    let is_tabbed = |source: &str| source.trim_start_matches(' ').starts_with('\t');
-    // The parser reports a tab at the value before it.
-    if let Some(before) = line
-        && message.contains("tab")
-        && let Some(skipped) = text
-            .lines()
-            .skip(before.saturating_sub(1))
-            .position(is_tabbed)
-    {
-        line = Some(before + skipped);
-    }
-    let source = line.and_then(|line| text.lines().nth(line.saturating_sub(1)));
-    let source = source.unwrap_or_default();
-    if is_tabbed(source) {
-        message.push_str("; indent with spaces instead of tabs");
-    } else if source.starts_with("```") {
-        message.push_str("; remove the Markdown code fence");
-    } else if source.contains(": *") || source.contains(": @") {
-        message.push_str("; put quotes around a value that begins with '*' or '@'");
-    } else if source.contains("{{") {
-        message.push_str("; put quotes around a value that contains braces");
-    }
+    let YamlError { message, line } = error.with_advice(text);
     SpecError {
         line,
         ..SpecError::new(&[], message)
@@ -102,7 +74,7 @@ fn check(node: &Node, schema: &Value, field: &[&str]) -> Result<(), SpecError> {
         Node::Boolean if allows("boolean") => return Ok(()),
         _ if allows("boolean") => "true or false, without quotes",
         Node::Count if allows("integer") => return Ok(()),
-        _ if allows("integer") => "a positive whole number, without quotes",
+        _ if allows("integer") => "a positive whole number",
         Node::Mapping(_) => "a single value, but found a mapping; join nested keys with dots",
         Node::Sequence(_) => "a single value, but found a list; put quotes around it if it is text",
         Node::Boolean | Node::Count | Node::Scalar => return Ok(()),
@@ -154,7 +126,7 @@ fn unknown_field(key: &str, known: &[&str]) -> String {
 enum Node {
     Null,
     Boolean,
-    /// An integer that fits a `u32`.
+    /// An integer that fits a `u32`, with or without quotes.
     Count,
     Scalar,
     Sequence(Vec<Node>),
@@ -233,8 +205,12 @@ impl<'de> Visitor<'de> for NodeVisitor {
         Ok(Node::Scalar)
     }
 
-    fn visit_str<E>(self, _: &str) -> Result<Node, E> {
-        Ok(Node::Scalar)
+    fn visit_str<E>(self, text: &str) -> Result<Node, E> {
+        // Leading zeros could mean an octal number.
+        let is_count = text
+            .parse::<u32>()
+            .is_ok_and(|count| count.to_string() == text);
+        Ok(if is_count { Node::Count } else { Node::Scalar })
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Node, A::Error> {
