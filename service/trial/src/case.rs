@@ -3,7 +3,6 @@
 use std::path::Path;
 
 use weir_connectors_api::ConnectorRegistry;
-use weir_dataflow::{RowKind, SourceEvent};
 use weir_proto::v1;
 use weir_session::preview::Preview;
 use weir_taskmanager::FunctionHost;
@@ -11,9 +10,10 @@ use weir_taskmanager::FunctionHost;
 use crate::diff::difference;
 use crate::error::{Mistake, Result, TrialError};
 use crate::file::{Action, Case, Content, TableRows};
+use crate::given::{Given, Input};
 use crate::job::Job;
 use crate::report::Outcome;
-use crate::rows::{KIND, Rows, check_updates, is_json_lines};
+use crate::rows::{Rows, is_json_lines};
 use crate::sinks::{Sinks, Style};
 use crate::sources::SourceTable;
 
@@ -29,11 +29,13 @@ impl<'a> Trial<'a> {
     pub fn run(&self, functions: &FunctionHost<'_>) -> Result<Outcome> {
         let mut sinks = Sinks::new(&self.plan.sinks, Style::Json)?;
         let mut job = Job::open(&self.plan.graph, self.case.start_ms(), functions)?;
+        let mut notes = Vec::new();
         for step in &self.case.steps {
-            let failed =
-                |error: weir_dataflow::Error| job_failure(&error, &self.case.file, step.line);
+            let failed = |error: weir_dataflow::Error| {
+                TrialError::of_job(&error, &self.case.file, step.line)
+            };
             match &step.action {
-                Action::Give(tables) => self.give(&mut job, tables)?,
+                Action::Give(tables) => notes.extend(self.give(&mut job, tables)?),
                 Action::ProcessingTime { time_ms } => {
                     job.set_processing_time(*time_ms).map_err(failed)?
                 }
@@ -49,6 +51,7 @@ impl<'a> Trial<'a> {
                     let mut differences = self.compare(&job, &mut sinks, tables)?;
                     if !differences.is_empty() {
                         differences.extend(job.dropped_rows());
+                        differences.extend(notes);
                         return Ok(Outcome::Failed(differences.join("\n")));
                     }
                 }
@@ -58,45 +61,23 @@ impl<'a> Trial<'a> {
     }
 
     /// Lookup tables come first, so that the order of `tables` does not decide whether a row finds its match.
-    fn give(&self, job: &mut Job, tables: &[TableRows]) -> Result<()> {
-        let mut loaded = Vec::new();
-        for given in tables {
-            let source = SourceTable::find(&self.plan.graph, given, self.case)?;
-            let rows = Rows::load(given, &self.case.file)?;
-            rows.check_names(source.schema.fields(), Some(KIND))?;
-            let description = source.describe(self.connectors);
-            let is_upsert = description
-                .as_ref()
-                .is_ok_and(|source| source.emits_upserts);
-            let mut is_changelog =
-                description.is_ok_and(|source| source.emits_updates || source.emits_upserts);
-            for lookup in job
-                .lookups
-                .iter()
-                .filter(|lookup| lookup.table == given.table)
-            {
-                lookup.replace(rows.batch(&lookup.schema)?.data().clone())?;
-                is_changelog = false;
-            }
-            let mut kinds = rows.nodes.iter().filter_map(|row| row.get(KIND));
-            let change = kinds.find(|kind| {
-                kind.text()
-                    .is_ok_and(|text| text != RowKind::Insert.short())
-            });
-            if !is_changelog && let Some(kind) = change {
-                let message = format!(
-                    "table '{}' is not read as a changelog; remove '{KIND}'",
-                    given.table
-                );
-                return Err(Mistake::new(kind.line, message).in_file(&rows.file));
-            }
-            check_updates(&rows.nodes, is_upsert).map_err(|mistake| mistake.in_file(&rows.file))?;
-            loaded.push(rows);
-        }
-        tables
-            .iter()
-            .zip(&loaded)
-            .try_for_each(|(given, rows)| feed(job, &given.table, rows))
+    /// Returns notes for a failure.
+    fn give(&self, job: &mut Job, tables: &[TableRows]) -> Result<Vec<String>> {
+        let load = |rows| {
+            let given = Given {
+                rows,
+                case: self.case,
+                graph: &self.plan.graph,
+                job,
+                connectors: self.connectors,
+            };
+            given.load()
+        };
+        let inputs: Vec<Input> = tables.iter().map(load).collect::<Result<_>>()?;
+        inputs.iter().try_for_each(Input::replace_lookup_tables)?;
+        inputs.iter().try_for_each(|input| input.feed(job))?;
+        let notes = inputs.iter().filter_map(Input::note);
+        Ok(notes.map(str::to_owned).collect())
     }
 
     fn compare(&self, job: &Job, sinks: &mut Sinks, tables: &[TableRows]) -> Result<Vec<String>> {
@@ -151,25 +132,4 @@ impl<'a> Trial<'a> {
         }
         Ok(None)
     }
-}
-
-/// One row at a time, so that no result depends on how rows fall into batches.
-fn feed(job: &mut Job, table: &str, rows: &Rows) -> Result<()> {
-    let mut feeds = Vec::new();
-    for scan in job.scans.iter().filter(|scan| scan.table == table) {
-        feeds.push((scan.feed.clone(), rows.batch(&scan.schema)?));
-    }
-    for (index, row) in rows.nodes.iter().enumerate() {
-        for (feed, batch) in &feeds {
-            let batch = batch.slice(index, 1);
-            feed.push(SourceEvent::Batch { split: 0, batch });
-        }
-        job.settle()
-            .map_err(|error| job_failure(&error, &rows.file, row.line))?;
-    }
-    Ok(())
-}
-
-fn job_failure(error: &weir_dataflow::Error, file: &Path, line: usize) -> TrialError {
-    Mistake::new(line, format!("the job failed: {error}")).in_file(file)
 }

@@ -19,6 +19,12 @@ pub enum TrialError {
         file: PathBuf,
         cause: std::io::Error,
     },
+    #[error("{as_rows} (the table's format '{format}' cannot read the file either: {by_format})")]
+    NeitherForm {
+        as_rows: Box<TrialError>,
+        format: String,
+        by_format: String,
+    },
     #[error("the script uses different tables that are named '{0}'; rename one of them")]
     Ambiguous(String),
     #[error(
@@ -29,6 +35,13 @@ pub enum TrialError {
     Job(#[from] weir_dataflow::Error),
     #[error(transparent)]
     Value(#[from] ValueError),
+}
+
+impl TrialError {
+    /// `line` has the row or the step on which the job failed.
+    pub(crate) fn of_job(error: &weir_dataflow::Error, file: &Path, line: usize) -> Self {
+        Mistake::new(line, format!("the job failed: {error}")).in_file(file)
+    }
 }
 
 /// A mistake in a file that the caller knows.

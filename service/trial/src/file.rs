@@ -80,7 +80,7 @@ impl TestFile {
     }
 
     fn parse(text: &str, path: &Path) -> Result<Self, Mistake> {
-        let root = tree::parse(text, 0)?;
+        let root = tree::parse_file(text)?;
         root.check_keys("field", &FIELDS)?;
         let mut properties = Vec::new();
         for group in section(&root, "properties")? {

@@ -1,6 +1,6 @@
 //! Tries a planned SQL application with its tables replaced: test files, their execution and their reports.
 //!
-//! Must never open a connector or know a cluster.
+//! Must never open a table's own connector or know a cluster.
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
 mod case;
@@ -9,6 +9,7 @@ mod compare;
 mod diff;
 mod error;
 mod file;
+mod given;
 mod job;
 mod names;
 mod replacements;
@@ -16,6 +17,7 @@ mod report;
 mod rows;
 mod sinks;
 mod sources;
+mod table_file;
 mod tree;
 
 pub use case::Trial;

@@ -19,6 +19,8 @@ pub(crate) struct Rows {
     /// Where the rows are written.
     pub file: PathBuf,
     pub nodes: Vec<Node>,
+    /// Of a CSV file.
+    header: Vec<String>,
 }
 
 impl Rows {
@@ -29,6 +31,7 @@ impl Rows {
                 return Ok(Self {
                     file: test_file.to_owned(),
                     nodes: nodes.clone(),
+                    header: Vec::new(),
                 });
             }
         };
@@ -37,17 +40,29 @@ impl Rows {
             Mistake::new(table.line, message).in_file(test_file)
         };
         let text = weir_common::text::read(path).map_err(|error| unreadable(&error.to_string()))?;
-        let nodes = if is_json_lines(path) {
-            read_json_lines(&text)
-        } else if has_extension(path, "csv") {
+        let read = if is_json_lines(path) {
+            read_json_lines(&text).map(|nodes| (Vec::new(), nodes))
+        } else if is_csv(path) {
             read_csv(&text)
         } else {
             return Err(unreadable("expected a .csv or .jsonl file"));
         };
+        let (header, nodes) = read.map_err(|mistake| mistake.in_file(path))?;
         Ok(Self {
             file: path.clone(),
-            nodes: nodes.map_err(|mistake| mistake.in_file(path))?,
+            nodes,
+            header,
         })
+    }
+
+    /// Checks the names in a header that no row follows.
+    pub fn check_header(&self, fields: &Fields) -> Result<()> {
+        let known = || fields.iter().map(|field| field.name().as_str());
+        let mut names = self.header.iter().filter(|_| self.nodes.is_empty());
+        match names.find(|name| *name != KIND && fields.find(name).is_none()) {
+            Some(name) => Err(Mistake::unknown(1, "column", name, known()).in_file(&self.file)),
+            None => Ok(()),
+        }
     }
 
     /// `extra` is a key that is allowed besides the columns.
@@ -109,6 +124,10 @@ fn has_extension(path: &Path, wanted: &str) -> bool {
         .is_some_and(|extension| extension.eq_ignore_ascii_case(wanted))
 }
 
+pub(crate) fn is_csv(path: &Path) -> bool {
+    has_extension(path, "csv")
+}
+
 pub(crate) fn is_json_lines(path: &Path) -> bool {
     ["jsonl", "ndjson", "json"]
         .into_iter()
@@ -130,7 +149,8 @@ fn read_json_lines(text: &str) -> Result<Vec<Node>, Mistake> {
         .collect()
 }
 
-fn read_csv(text: &str) -> Result<Vec<Node>, Mistake> {
+/// The names in the header, and the rows.
+fn read_csv(text: &str) -> Result<(Vec<String>, Vec<Node>), Mistake> {
     // The reader would count the line break of CRLF for the next record.
     let text = text.replace("\r\n", "\n");
     let first = text.lines().next().unwrap_or_default();
@@ -173,7 +193,8 @@ fn read_csv(text: &str) -> Result<Vec<Node>, Mistake> {
         });
         rows.push(Node::mapping(line, &pairs.collect::<Vec<_>>())?);
     }
-    Ok(rows)
+    let names = header.iter().map(|name| name.trim().to_owned());
+    Ok((names.collect(), rows))
 }
 
 fn check_layout(header: &csv::StringRecord, text: &str) -> Result<(), Mistake> {
@@ -228,13 +249,14 @@ mod tests {
             let rows = Rows {
                 file: PathBuf::new(),
                 nodes,
+                header: Vec::new(),
             };
             json_lines(&rows.batch(&schema).unwrap(), &schema)
                 .unwrap()
                 .concat()
         };
         let recorded = "{\"s\": \"a;\\\"b\"}\n{\"$op\": \"-D\", \"s\": null}\n";
-        let nodes = read_csv("s;$op\r\n\"a;\"\"b\";\r\n;-D\r\n").unwrap();
+        let (_, nodes) = read_csv("s;$op\r\n\"a;\"\"b\";\r\n;-D\r\n").unwrap();
         assert_eq!(nodes[1].line, 3);
         assert_eq!(printed(nodes), recorded);
         assert_eq!(printed(read_json_lines(recorded).unwrap()), recorded);
@@ -255,7 +277,7 @@ mod tests {
                 "{mistake:?}"
             );
         }
-        assert_eq!(read_csv("a\n\"\"\n\"x\n\ny\"\n").unwrap().len(), 2);
+        assert_eq!(read_csv("a\n\"\"\n\"x\n\ny\"\n").unwrap().1.len(), 2);
         assert!(
             read_json_lines("[\n{}\n]")
                 .unwrap_err()
@@ -273,7 +295,7 @@ mod tests {
             ("+U\n-D", true, None),
             ("-U\n+U", true, Some(2)),
         ] {
-            let rows = read_csv(&format!("$op\n{kinds}")).unwrap();
+            let (_, rows) = read_csv(&format!("$op\n{kinds}")).unwrap();
             let mistake = check_updates(&rows, is_upsert).err();
             assert_eq!(mistake.map(|mistake| mistake.line), line, "{kinds}");
         }

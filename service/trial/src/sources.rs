@@ -13,7 +13,7 @@ use crate::error::{Mistake, Result, TrialError, advice};
 use crate::file::{Case, TableRows};
 
 pub(crate) struct SourceTable<'a> {
-    spec: &'a v1::Source,
+    pub spec: &'a v1::Source,
     /// All physical columns, and the metadata columns that the job reads.
     pub schema: SchemaRef,
 }
@@ -65,6 +65,12 @@ impl<'a> SourceTable<'a> {
             spec,
             schema: Arc::new(Schema::new(fields)),
         })
+    }
+
+    pub fn metadata_columns(&self) -> impl Iterator<Item = &str> {
+        let fields = self.schema.fields().iter();
+        let marked = fields.filter(|field| field.metadata().contains_key(METADATA_KEY));
+        marked.map(|field| field.name().as_str())
     }
 
     /// Fails for a table that can only be looked up.

@@ -4,6 +4,7 @@ use std::collections::{HashMap, HashSet};
 use std::rc::Rc;
 
 use serde_saphyr::granit_parser::{Event, Parser, ScalarStyle};
+use weir_common::yaml::{YamlError, non_breaking_space_note};
 
 use crate::error::Mistake;
 
@@ -132,6 +133,21 @@ struct Open {
     children: Vec<Node>,
 }
 
+/// Reads a file that a person has written.
+pub(crate) fn parse_file(text: &str) -> Result<Node, Mistake> {
+    parse(text, 0).map_err(|Mistake { line, message }| {
+        let error = YamlError {
+            message,
+            line: Some(line),
+        }
+        .with_advice(text);
+        Mistake::new(
+            error.line.unwrap_or(line),
+            error.message + &non_breaking_space_note(text),
+        )
+    })
+}
+
 /// Reads one document, which follows `lines_before` lines of its file.
 pub(crate) fn parse(text: &str, lines_before: usize) -> Result<Node, Mistake> {
     let mut anchors: HashMap<usize, Node> = HashMap::new();
@@ -204,6 +220,18 @@ mod tests {
         assert_eq!(get("d").text().unwrap(), "1.10");
         assert_eq!((get("b").text().unwrap(), get("b").line), ("null", 12));
         assert!(get("c").present().is_none());
+    }
+
+    #[test]
+    fn common_syntax_errors_get_advice() {
+        for (text, advice) in [
+            ("```yaml\na: 1\n```", "Markdown"),
+            ("a:\u{a0}1\nb: 2", "non-breaking"),
+            ("a:\n\t- b: 1", "spaces instead of tabs"),
+        ] {
+            let mistake = parse_file(text).unwrap_err();
+            assert!(mistake.message.contains(advice), "{mistake:?}");
+        }
     }
 
     #[test]

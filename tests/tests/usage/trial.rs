@@ -144,6 +144,75 @@ fn a_recording_has_all_columns_and_is_made_once() {
     assert!(!project.has_output());
 }
 
+/// Runs a case in which `t` gets a file. `options` are those of the table.
+fn with_file(options: &str, name: &str, content: &str) -> Said {
+    let project = Project::new(&[&format!(
+        "{{name: a, given: {{t: {name}}}, expect: {{result: [{{id: 1, ts: 2026-01-01 10:00:00}}]}}}}"
+    )]);
+    project.write(
+        "app.sql",
+        &format!("CREATE TABLE t (id INT, ts TIMESTAMP(3)) WITH ({options}); SELECT * FROM t;"),
+    );
+    project.write("app.yaml", "name: a\ncode: app.sql\nparallelism: \"1\"");
+    project.write(name, &content.replace("TIME", "2026-01-01 10:00:00"));
+    project.run("test test.yaml")
+}
+
+const TOPIC: &str =
+    "'connector' = 'kafka', 'topic' = 't', 'properties.bootstrap.servers' = '127.0.0.1:1',
+    'scan.startup.mode' = 'earliest-offset'";
+
+#[test]
+fn a_given_file_can_be_in_the_format_of_its_table() {
+    let json = format!("{TOPIC}, 'value.format' = 'json'");
+    let changes = format!("{TOPIC}, 'format' = 'debezium-json'");
+    let pipes = format!("{TOPIC}, 'value.format' = 'csv', 'value.csv.field-delimiter' = '|'");
+    let csv = "'connector' = 'filesystem', 'path' = 'none', 'source.monitor-interval' = '1 s',
+        'format' = 'csv', 'csv.ignore-first-line' = 'true'";
+    for (options, name, content) in [
+        (
+            json.as_str(),
+            "a.jsonl",
+            r#"{"id": 1, "ts": "TIME", "other": {}}"#,
+        ),
+        (&json, "a.json", "[\n{\"id\": 1, \"ts\": \"TIME\"}\n]"),
+        (
+            &changes,
+            "capture",
+            r#"{"op": "c", "after": {"id": 2}}
+               {"op": "u", "before": {"id": 2}, "after": {"id": 1, "ts": "TIME"}}"#,
+        ),
+        (&pipes, "a.csv", "1|TIME\n"),
+        (csv, "a.csv", "ID,Ts\n1,TIME\n"),
+        (csv, "a.csv", "id,ts,\n1,TIME,\n"),
+        (csv, "a.csv", "id,ts\n  \n1,TIME\n"),
+        (csv, "a.csv", "id,ts\n1, TIME\n"),
+        // Test rows are matched by name, whatever the format.
+        (csv, "a.csv", "ts;id\nTIME;1\n"),
+    ] {
+        with_file(options, name, content).fine();
+    }
+}
+
+#[test]
+fn a_mistake_in_a_given_file_is_named() {
+    let json = format!("{TOPIC}, 'format' = 'json'");
+    let misspelt = with_file(&json, "a.jsonl", r#"{"idd": 1, "ts": "TIME"}"#);
+    misspelt.refuses(&["1 of 1 cases failed"]);
+    assert!(misspelt.out.contains("did you mean 'id'?"), "{misspelt:?}");
+    let invalid = with_file(&json, "a.jsonl", r#"{"id": "one"}"#);
+    invalid.refuses(&[
+        "line 1: column 'id'",
+        "format 'json' cannot read the file either",
+    ]);
+    assert!(!invalid.err.contains("skip-record"), "{invalid:?}");
+    // The format would ignore the kind.
+    with_file(&json, "a.jsonl", r#"{"$op": "-D", "id": 1, "ts": "TIME"}"#)
+        .refuses(&["not read as a changelog"]);
+    let lenient = format!("{json}, 'json.ignore-parse-errors' = 'true'");
+    with_file(&lenient, "a.txt", "id\n1\n").refuses(&["skips every record"]);
+}
+
 #[test]
 fn a_preview_writes_nothing() {
     let project = Project::new(&[]);

@@ -18,7 +18,7 @@ impl TestFile {
 }
 
 fn parse(text: &str) -> Result<Vec<Case>, Mistake> {
-    let root = tree::parse(text, 0)?;
+    let root = tree::parse_file(text)?;
     root.check_keys("field", &FIELDS)?;
     refuse(&root, "properties", "set the script's runtime properties")?;
     refuse(&root, "settings", "use SET in the script")?;
