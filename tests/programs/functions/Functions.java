@@ -1,10 +1,13 @@
+import java.math.BigDecimal;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
+import java.util.Optional;
 import java.util.concurrent.CountDownLatch;
 import org.apache.flink.table.annotation.DataTypeHint;
 import org.apache.flink.table.annotation.FunctionHint;
 import org.apache.flink.table.annotation.InputGroup;
+import org.apache.flink.table.api.DataTypes;
 import org.apache.flink.table.catalog.DataTypeFactory;
 import org.apache.flink.table.functions.ScalarFunction;
 import org.apache.flink.table.functions.TableFunction;
@@ -53,6 +56,24 @@ public final class Functions {
 
     public String eval(Long number) {
       return "Long";
+    }
+  }
+
+  /** The nullability of the argument selects only the result type. */
+  public static class Eighth extends ScalarFunction {
+    public BigDecimal eval(Integer number) {
+      return BigDecimal.valueOf(number / 8.0);
+    }
+
+    @Override
+    public TypeInference getTypeInference(DataTypeFactory types) {
+      return TypeInference.newBuilder()
+          .outputTypeStrategy(
+              call -> {
+                var argument = call.getArgumentDataTypes().get(0).getLogicalType();
+                return Optional.of(DataTypes.DECIMAL(5, argument.isNullable() ? 3 : 1));
+              })
+          .build();
     }
   }
 

@@ -142,6 +142,20 @@ fn an_overload_that_depends_on_nullability_is_left_to_flink() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
+fn a_result_type_that_depends_on_nullability_is_left_to_flink() {
+    let script =
+        "CREATE FUNCTION f AS 'Functions$Successor'; CREATE FUNCTION eighth AS 'Functions$Eighth';
+        SELECT CAST(eighth(f(1) + 1) AS STRING) AS part";
+    let hosted = run_with_jar(&jar(PROGRAM, "2.3"), script, "2.3");
+    assert_eq!(hosted.fine(), "{\"part\":\"0.4\"}\n");
+    assert!(
+        hosted.err.contains(HOSTED) && hosted.err.contains("returning DECIMAL(5, 1)"),
+        "{hosted:?}"
+    );
+}
+
+#[test]
 fn overloads_table_functions_and_nulls_work() {
     assert_eq!(sorted(run("weir", CALLS, "2.3").fine()), CALL_RESULTS);
 }

@@ -7,8 +7,9 @@ import java.util.stream.IntStream;
 import java.util.stream.Stream;
 import org.apache.flink.table.types.DataType;
 import org.apache.flink.table.types.logical.LogicalType;
+import weir.host.arrow.SqlTypes;
 
-/** Finds the calls in which the nullability of an argument could select another {@code eval}. */
+/** Finds the calls in which the nullability of an argument could select another signature. */
 final class Overloads {
   private Overloads() {}
 
@@ -16,9 +17,6 @@ final class Overloads {
   static List<List<Argument>> notNullVariants(Class<?> function, List<Argument> given) {
     List<Method> methods =
         Stream.of(function.getMethods()).filter(method -> method.getName().equals("eval")).toList();
-    if (methods.size() < 2) {
-      return List.of();
-    }
     return Stream.concat(
             methods.stream().map(method -> notNullForPrimitives(method, given)),
             Stream.of(given.stream().map(Argument::assumingNotNull).toList()))
@@ -43,10 +41,16 @@ final class Overloads {
         : index <= last && parameters[index].isPrimitive();
   }
 
-  /** Type hints can cast an argument differently for the same class. */
+  /** For the same classes, type hints can cast an argument differently, or give another result. */
   static boolean differ(Signature first, Signature second) {
     return !first.argumentClasses().equals(second.argumentClasses())
-        || !casts(first).equals(casts(second));
+        || !casts(first).equals(casts(second))
+        || !result(first).equals(result(second));
+  }
+
+  /** Without NOT NULL at any depth, which changes no value. */
+  private static String result(Signature signature) {
+    return SqlTypes.text(signature.resultType()).replace(" NOT NULL", "");
   }
 
   private static List<LogicalType> casts(Signature signature) {
@@ -57,6 +61,6 @@ final class Overloads {
     return signature.parameters().stream()
         .map(DataType::getConversionClass)
         .map(Class::getSimpleName)
-        .collect(Collectors.joining(", ", "eval(", ")"));
+        .collect(Collectors.joining(", ", "eval(", ") returning " + result(signature)));
   }
 }
