@@ -115,9 +115,21 @@ fn from_schemas(
         }
     }
     let rows = Vec::from_iter(&rows);
-    match container {
-        Container::Avro(_) => declared::infer_avro(table, &rows),
-        Container::Parquet(_) => declared::infer(table, &rows, nanoseconds),
+    let lossless = match container {
+        Container::Avro(_) => {
+            declared::infer_avro(table, &rows);
+            "avro.lossless"
+        }
+        Container::Parquet(_) => {
+            declared::infer(table, &rows, nanoseconds);
+            "parquet.lossless"
+        }
+    };
+    // Later files can have other types.
+    if nanoseconds == Nanoseconds::Keep {
+        table.propose(lossless, "true");
+    } else {
+        table.note("Digits of timestamps beyond their column's precision are cut off.");
     }
     Ok(rows.len())
 }

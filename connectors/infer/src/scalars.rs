@@ -1,5 +1,7 @@
 //! Chooses the type that preserves all numbers or all strings of a field.
 
+use std::net::Ipv4Addr;
+
 use arrow::datatypes::TimeUnit;
 use weir_connectors_formats::parse::{self, TimestampStandard};
 use weir_connectors_formats::scalar;
@@ -177,11 +179,13 @@ impl<'a> Scalars<'a> {
 fn doubt(texts: &[&str]) -> Option<&'static str> {
     let share = |test: fn(&str) -> bool| texts.iter().filter(|text| test(text)).count();
     let many = |test: fn(&str) -> bool| share(test) * 2 >= texts.len();
-    if share(|text| parse::time_ms(text, false).is_some()) == texts.len() {
+    if many(|text| text.parse::<Ipv4Addr>().is_ok()) {
+        None
+    } else if share(|text| parse::time_ms(text, false).is_some()) == texts.len() {
         Some("its times have more than the 3 fractional digits that TIME holds")
     } else if many(|text| Temporal::of(text).is_some()) {
         Some("its values are not all dates or times of one form")
-    } else if many(is_local_date) {
+    } else if many(is_local_date) || many(has_month_name) {
         Some(
             "its dates need a pattern; convert it with TO_DATE or TO_TIMESTAMP, minding the order of day and month",
         )
@@ -202,6 +206,23 @@ pub fn is_local_date(text: &str) -> bool {
     let mut parts = date.split(['/', '.', '-']);
     let is_part = |part: &str| matches!(part.len(), 1 | 2 | 4) && part.parse::<u16>().is_ok();
     date.len() >= 6 && parts.clone().count() == 3 && parts.all(is_part)
+}
+
+/// Such as `31 Jan 2026` or `January 31, 2026 10:00`.
+fn has_month_name(text: &str) -> bool {
+    let parts = text
+        .split([' ', ',', '-', '/'])
+        .filter(|part| !part.is_empty());
+    let parts = Vec::from_iter(parts.take(3));
+    let count = |test: fn(&str) -> bool| parts.iter().filter(|part| test(part)).count();
+    count(is_month) == 1 && count(|part| part.parse::<u16>().is_ok()) == 2
+}
+
+fn is_month(word: &str) -> bool {
+    const MONTHS: &str =
+        "january february march april may june july august september october november december";
+    let word = word.to_lowercase();
+    word.len() >= 3 && MONTHS.split(' ').any(|month| month.starts_with(&word))
 }
 
 /// Such as `1.234,50`, `007` or `$12`.

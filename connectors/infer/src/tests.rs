@@ -278,7 +278,11 @@ fn avro_and_parquet_files_declare_their_columns() {
             .unwrap();
         assert_has(
             &statement(directory.path(), &[]).unwrap(),
-            &["`d` DECIMAL(9, 2)", "`m` MAP<STRING, TIMESTAMP_LTZ(6)>"],
+            &[
+                "`d` DECIMAL(9, 2)",
+                "`m` MAP<STRING, TIMESTAMP_LTZ(6)>",
+                ".lossless' = 'true'",
+            ],
         );
     }
 }
@@ -316,6 +320,13 @@ fn doubtful_csv_gets_a_comment() {
         ("n,t\n1,18:40:01.123456\n", "3 fractional digits"),
         ("k,n\na,1\nb,2\nTotal,3\n", "a total"),
         ("k,n\na,1\nb,2\nc,4\nGesamt,7\n", "a total"),
+        ("k,n\na,1\n,\n,\n", "only delimiters: 2"),
+        ("n, k\n1, a\n2, b\n", "`k` keeps the spaces"),
+        ("k,Order Date\na,46085\nb,46086.5\n", "days since 1899"),
+        (
+            "n,d\n1,31 Jan 2026\n2,\"March 4, 2026\"\n",
+            "need a pattern",
+        ),
         ("k,n\n,kg\na,1\nb,2\n", "units"),
         ("Details,Values\nk,n\na,1\nb,2\n", "second header"),
     ] {
@@ -446,7 +457,9 @@ fn the_logs_of_aws_services_are_recognized() {
         let statement = of_files(&[("a.log", content)], &[]).unwrap();
         assert_has(&statement, columns);
         assert!(
-            !statement.contains("parse-errors") && !statement.contains("trial read"),
+            !statement.contains("parse-errors")
+                && !statement.contains("trial read")
+                && !statement.contains("TRY_CAST"),
             "{statement}"
         );
     }

@@ -108,8 +108,9 @@ fn guess_charset(heads: &[Head]) -> Result<Option<&'static str>> {
             Signature::None if !bytes.iter().take(64).any(|byte| *byte == 0) => {}
             Signature::None | Signature::Utf32 => {
                 return Err(Error::Data(format!(
-                    "file {url} is neither Avro, Parquet nor text in a supported charset; save a \
-                     spreadsheet as CSV in UTF-8, and give a compressed file its extension"
+                    "file {url} is neither Avro, Parquet nor text in a supported charset, or it has NUL \
+                     characters; save a spreadsheet as CSV in UTF-8, and \
+                     give a compressed file its extension"
                 )));
             }
         }

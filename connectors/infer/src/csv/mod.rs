@@ -79,6 +79,7 @@ pub fn infer(table: &mut Table, texts: &[Text]) -> Result<()> {
         } else {
             type_of(&mut scalars, &identifier(&name), cells)
         };
+        note_spelling(scalars.table, &name, &logical_type, cells);
         scalars.table.columns.push(column(&name, logical_type));
     }
     Ok(())
@@ -95,6 +96,46 @@ fn note_shifted_fields(table: &mut Table, names: &[String], rows: &[CsvLine]) {
     if fields.any(|field| field.starts_with(' ') && field.trim_start().starts_with('"')) {
         table.note("A quote after a space is read as text, and does not protect delimiters. Remove the spaces after the delimiters.");
     }
+}
+
+/// Notes values that a column keeps as they are written, although their author may have meant others.
+fn note_spelling(table: &mut Table, name: &str, logical_type: &LogicalType, cells: &[&str]) {
+    let cells = cells.iter().filter(|cell| !cell.trim().is_empty());
+    let many = |test: fn(&str) -> bool| {
+        cells.clone().filter(|cell| test(cell)).count() * 2 > cells.clone().count()
+    };
+    let path = identifier(name);
+    match logical_type {
+        LogicalType::VarChar(_) if many(|cell| cell.starts_with(' ')) => {
+            table.note(format!(
+                "{path} keeps the spaces before its values. Remove them with TRIM."
+            ));
+        }
+        LogicalType::BigInt | LogicalType::Double if names_a_date(name) && many(is_serial_date) => {
+            table.note(format!(
+                "{path} may be a spreadsheet's dates, which count the days since 1899-12-30."
+            ));
+        }
+        _ => {}
+    }
+}
+
+fn names_a_date(name: &str) -> bool {
+    let name = name.to_lowercase();
+    let mut words = name.split(|character: char| !character.is_alphabetic());
+    words.any(|word| {
+        matches!(
+            word,
+            "date" | "day" | "datetime" | "timestamp" | "ts" | "at"
+        )
+    })
+}
+
+/// From about 1980 to 2060.
+fn is_serial_date(cell: &str) -> bool {
+    trimmed(cell)
+        .parse::<f64>()
+        .is_ok_and(|days| (29_000.0..59_000.0).contains(&days))
 }
 
 /// The fields of the longest line. A delimiter at the end of every line adds none.

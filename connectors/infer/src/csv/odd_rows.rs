@@ -18,6 +18,15 @@ pub fn note(table: &mut Table, files: &[CsvLines]) {
     if files.iter().any(|file| ends_with_total(&file.lines)) {
         table.note("The last row may be a total. If so, remove it or filter it out.");
     }
+    let is_empty = |line: &&CsvLine| line.fields.iter().all(|field| trimmed(field).is_empty());
+    let empty = files
+        .iter()
+        .flat_map(|file| &file.lines)
+        .filter(is_empty)
+        .count();
+    if empty > 0 {
+        table.note(format!("Lines with only delimiters: {empty}. They are read as rows; remove them or filter them out."));
+    }
 }
 
 fn is_value(cell: &str) -> bool {

@@ -1,0 +1,134 @@
+//! An inferred table reads a file as its author meant it, or a comment names the doubt.
+
+use std::path::Path;
+
+use weir_tests::said::{Said, sql, weir_says};
+
+fn infer(path: &Path) -> String {
+    let inferred = weir_says(&["infer", path.to_str().unwrap(), "--name", "t"]);
+    inferred.fine().to_owned()
+}
+
+fn query(statement: &str, query: &str) -> Said {
+    weir_says(&[
+        "sql",
+        "--quiet",
+        "--format",
+        "json",
+        "-e",
+        &format!("{statement}{query}"),
+    ])
+}
+
+#[test]
+fn logs_and_unquoted_files_give_their_content() {
+    let directory = tempfile::tempdir().unwrap();
+    for (name, content, columns, expected) in [
+        (
+            "titles.tsv",
+            "id\ttitle\n1\t\"Open\n2\tplain\n3\tdisk 5\"\n4\tlast\n",
+            "COUNT(*)",
+            "4",
+        ),
+        (
+            "cloudfront.log",
+            "#Version: 1.0\n#Fields: date time x-edge-location sc-bytes\n\
+             2026-03-04\t21:02:30\tLAX1\t390\n2026-03-04\t21:02:31\tLAX1\t391\n",
+            "SUM(`sc-bytes`)",
+            "781",
+        ),
+        (
+            "flows.log",
+            "version interface-id srcaddr bytes action\n2 eni-1 192.0.2.1 40 ACCEPT\n\
+             2 eni-2 192.0.2.2 60 REJECT\n2 eni-3 - - -\n",
+            "SUM(`bytes`) + COUNT(srcaddr)",
+            "102",
+        ),
+        (
+            "balancer.log",
+            "h2 2026-03-04T22:23:00.186641Z app/shop/50dc 192.0.2.1:2817 10.0.0.1:80 0.000 0.001 0.000 200 200 34 366 \
+             \"GET https://example.com:443/a,b HTTP/2.0\" \"Mozilla/5.0 (X11; Linux)\" - -\n",
+            "user_agent",
+            "\"Mozilla/5.0 (X11; Linux)\"",
+        ),
+        (
+            "python.jsonl",
+            "{\"n\": 1, \"x\": NaN}\n{\"n\": 2, \"x\": 0.5}\n",
+            "SUM(n)",
+            "3",
+        ),
+        (
+            "application.log",
+            "2026-03-04 22:23:00,120 INFO started\n2026-03-04 22:23:01,007 WARN slow\n",
+            "MIN(record)",
+            "\"2026-03-04 22:23:00,120 INFO started\"",
+        ),
+    ] {
+        let path = directory.path().join(name);
+        std::fs::write(&path, content).unwrap();
+        let result = query(&infer(&path), &format!("SELECT {columns} AS v FROM t"));
+        assert_eq!(result.fine(), format!("{{\"v\":{expected}}}\n"), "{name}");
+    }
+}
+
+#[test]
+fn doubtful_files_get_a_comment() {
+    let directory = tempfile::tempdir().unwrap();
+    let order = r#"{"after": {"id": 1, "qty": 5}, "source": {"table": "orders"}, "op": "c"}"#;
+    let deletion =
+        r#"{"before": {"id": 1, "qty": null}, "source": {"table": "orders"}, "op": "d"}"#;
+    let customer = order.replace("orders", "customers");
+    for (content, comment) in [
+        (
+            format!("{order}\n{deletion}\n").as_str(),
+            "REPLICA IDENTITY",
+        ),
+        (&format!("{order}\n{customer}\n"), "`customers`, `orders`"),
+        (
+            "id, name, city\n1, \"Doe, Jane\", Rome\n2, \"Roe, Rick\", Oslo\n",
+            "more fields than the header",
+        ),
+        ("app,version\na,1.10\nb,1.1\n", "spelling of 1.10"),
+        ("app,code\na,12E3\nb,7\n", "spelling of 12E3"),
+    ] {
+        let path = directory.path().join("data");
+        std::fs::write(&path, content).unwrap();
+        let statement = infer(&path);
+        let mut comments = statement.lines().filter(|line| line.starts_with("  --"));
+        assert!(comments.any(|line| line.contains(comment)), "{statement}");
+    }
+}
+
+#[test]
+fn a_later_file_is_not_cut_to_the_inferred_types() {
+    let times = [
+        ("TIMESTAMP(3)", "TIMESTAMP '2026-01-01 10:00:00.123'"),
+        ("TIMESTAMP(6)", "TIMESTAMP '2026-01-01 10:00:00.123000'"),
+        ("TIMESTAMP(6)", "TIMESTAMP '2026-01-01 10:00:00.123456'"),
+    ];
+    let numbers = [("INT", "1"), ("BIGINT", "2"), ("DOUBLE", "1.5")];
+    for (format, [sampled, fitting, finer]) in [
+        ("'json'", numbers),
+        ("'parquet'", times),
+        ("'avro', 'avro.timestamp_mapping.legacy' = 'false'", times),
+    ] {
+        let directory = tempfile::tempdir().unwrap();
+        let write = |(sql_type, value): (&str, &str)| {
+            sql(&format!(
+                "CREATE TABLE w (v {sql_type}) WITH ('connector' = 'filesystem', 'path' = '{}', 'format' = {format});
+                 INSERT INTO w VALUES ({value});",
+                directory.path().display()
+            ))
+            .fine();
+        };
+        write(sampled);
+        let statement = infer(directory.path());
+        write(fitting);
+        assert_eq!(
+            query(&statement, "SELECT v FROM t").fine().lines().count(),
+            2
+        );
+        write(finer);
+        query(&statement, "SELECT v FROM t").refuses(&["field 'v'", "digits"]);
+    }
+}
