@@ -33,6 +33,7 @@ pub(crate) struct OldRowCheck {
     /// Whether the job has read no rows before.
     is_first_run: bool,
     reads_files: bool,
+    is_only_subtask: bool,
     /// Differs from the operator's name, under which the connector has its own warning.
     warning_key: Arc<str>,
     problems: RowProblems,
@@ -52,6 +53,7 @@ impl OldRowCheck {
             primary_key,
             is_first_run: context.restored.is_empty(),
             reads_files: spec.connector == "filesystem",
+            is_only_subtask: context.info.parallelism == 1,
             warning_key: format!("{}: deletions", context.info.name).into(),
             problems: context.info.row_problems.clone(),
         })
@@ -92,6 +94,7 @@ impl OldRowCheck {
             is_captured: None,
             names,
             history: Some(History::new(key, is_read, self.is_first_run)),
+            doubted: None,
             suspected: None,
         }))
     }
@@ -110,6 +113,8 @@ struct CheckedDecoder {
     names: Vec<String>,
     /// `None` once old rows are known to be whole.
     history: Option<History>,
+    /// A column that a deletion lacked, if the row that it resembles is its own.
+    doubted: Option<usize>,
     /// The column that the current warning names.
     suspected: Option<usize>,
 }
@@ -126,14 +131,18 @@ impl Decoder for CheckedDecoder {
         }
         self.compare(records, &decoded)?;
         self.history.take_if(|history| history.has_whole_old_rows());
-        self.warn(self.history.as_ref().and_then(History::suspected_column));
+        let history = self.history.as_ref();
+        self.warn(history.and_then(|history| self.doubted.or(history.suspected_column())));
         Ok(decoded)
     }
 
-    /// Another subtask may have the changes in between. Those of a capture tool matter only if the table has updates.
+    /// Another subtask or a later file may have the changes in between. For the only subtask, those of a capture tool matter only if
+    /// the table has updates.
     fn start_file(&mut self) {
         if let Some(history) = &mut self.history
-            && (self.is_captured == Some(false) || history.has_updates())
+            && (!self.check.is_only_subtask
+                || self.is_captured == Some(false)
+                || history.has_updates())
         {
             history.forget();
         }
@@ -183,7 +192,13 @@ impl CheckedDecoder {
                 RowKind::Insert | RowKind::UpdateAfter => history.insert(row),
                 RowKind::UpdateBefore => history.update(&row),
                 RowKind::Delete => {
-                    if let Some(column) = history.delete(&row) {
+                    let lacking = history.delete(&row);
+                    // Without a key, the changes of a row can be in different partitions.
+                    let is_certain = !self.check.primary_key.is_empty()
+                        || (self.check.reads_files && self.check.is_only_subtask);
+                    if !is_certain {
+                        self.doubted = self.doubted.or(lacking);
+                    } else if let Some(column) = lacking {
                         return Err(DecodeError {
                             record: whole.record_of(index),
                             reason: format!(
@@ -206,8 +221,8 @@ impl CheckedDecoder {
         }
         let warning = suspected.map(|column| v1::ConnectorWarning {
             cause: format!(
-                "table '{}': all new rows have a value in column '{}', but no deletion has one, so \
-                 deleted rows may stay in the result",
+                "table '{}': deletions seem to lack the value of column '{}', so deleted rows may \
+                 stay in the result",
                 self.check.table, self.names[column]
             ),
             next_step: self.dialect.partial_row_advice(),

@@ -27,7 +27,6 @@ pub(super) struct History {
     /// Whether `rows` has every row that the source has emitted in this job, and no deletion has been of another.
     is_complete: bool,
     has_overflowed: bool,
-    has_new_rows: bool,
     has_unknown_deletions: bool,
     updates: usize,
 }
@@ -44,7 +43,6 @@ impl History {
             rows: AHashMap::new(),
             is_complete,
             has_overflowed: false,
-            has_new_rows: false,
             has_unknown_deletions: false,
             updates: 0,
         }
@@ -69,7 +67,7 @@ impl History {
             column.is_read && !column.was_in_deletion && !column.was_blank_in_new_row
         };
         let place = self.columns.iter().position(is_left_out);
-        place.filter(|_| self.has_new_rows && self.has_unknown_deletions)
+        place.filter(|_| self.has_unknown_deletions)
     }
 
     /// For when the remembered rows may be out of date.
@@ -79,7 +77,6 @@ impl History {
     }
 
     pub(super) fn insert(&mut self, row: Row) {
-        self.has_new_rows = true;
         for (column, cell) in self.columns.iter_mut().zip(&row) {
             column.was_blank_in_new_row |= cell.is_blank();
         }

@@ -86,9 +86,9 @@ fn a_deletion_that_has_only_the_key_is_refused() {
         r#"d {"id":1,"qty":null,"state":null}"#,
         r#"d {"id":1,"qty":0,"state":""}"#,
     ] {
-        for key in [KEYED, KEYLESS] {
+        for (connector, key) in [("kafka", KEYED), ("filesystem", KEYLESS)] {
             for read in [&ALL[..], &[1]] {
-                let mut source = Source::new(key, read);
+                let mut source = Source::open(connector, "debezium-json", key, read, &[]);
                 assert_eq!(source.read(&[FIRST, SECOND]), None);
                 // This one equals its row, and proves nothing.
                 let reason = source.read(&[r#"d {"id":2}"#, deletion]).unwrap();
@@ -99,6 +99,20 @@ fn a_deletion_that_has_only_the_key_is_refused() {
             }
         }
     }
+}
+
+#[test]
+fn a_stream_without_a_key_only_gets_a_warning() {
+    let mut source = Source::new(KEYLESS, &ALL);
+    assert_eq!(source.read(&[FIRST, SECOND, r#"d {"id":1}"#]), None);
+    assert!(source.warnings()[0].cause.contains("'qty'"));
+}
+
+#[test]
+fn a_refused_deletion_is_not_silent_after_a_restart() {
+    let mut source = Source::restored(KEYED);
+    assert_eq!(source.read(&[r#"d {"id":1}"#]), None);
+    assert_eq!(source.warnings().len(), 1);
 }
 
 #[test]
@@ -211,7 +225,7 @@ fn minimal_row_images_of_mysql_are_refused() {
             ],
         ),
     ] {
-        let reason = Source::open("kafka", format, KEYLESS, &ALL, &[]).read(&events);
+        let reason = Source::open("kafka", format, KEYED, &ALL, &[]).read(&events);
         assert!(reason.unwrap().contains("binlog_row_image"));
     }
 }
