@@ -34,6 +34,17 @@ impl FailedRows {
         rows: &RecordBatch,
         evaluate: impl Fn(Range<usize>) -> weir_expr::Result<T>,
     ) -> weir_expr::Result<Vec<T>> {
+        let Bisected { results, failures } = self.split(rows.num_rows(), evaluate)?;
+        self.report(rows, &failures);
+        Ok(results)
+    }
+
+    /// As [`Self::isolate`], but the caller reports the failures.
+    pub fn split<T>(
+        &self,
+        rows: usize,
+        evaluate: impl Fn(Range<usize>) -> weir_expr::Result<T>,
+    ) -> weir_expr::Result<Bisected<T, ExprError>> {
         let blames_row = |error: &ExprError, attempted: usize| {
             self.0.diverts_errors()
                 && matches!(
@@ -41,10 +52,20 @@ impl FailedRows {
                     (ExprError::Evaluate(_), _) | (ExprError::TooLarge(_), 1)
                 )
         };
-        let Bisected { results, failures } =
-            bisect(rows.num_rows(), evaluate, blames_row).map_err(|error| self.explained(error))?;
-        self.0.report_failures(rows, "", &failures);
-        Ok(results)
+        bisect(rows, evaluate, blames_row).map_err(|error| self.explained(error))
+    }
+
+    /// `failures` has indexes of `rows`, and their errors.
+    pub fn report(&self, rows: &RecordBatch, failures: &[(usize, impl ToString)]) {
+        self.0.report_failures(rows, "", failures);
+    }
+
+    pub fn diverts_errors(&self) -> bool {
+        self.0.diverts_errors()
+    }
+
+    pub fn reporter(&self) -> &Reporter {
+        &self.0
     }
 
     fn explained(&self, error: ExprError) -> ExprError {

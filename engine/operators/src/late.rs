@@ -14,6 +14,11 @@ impl LateRows {
         Self(Reporter::with_metric(info, ProblemKind::Late, LATE_RECORDS))
     }
 
+    /// For the preserved side of an outer join, which still emits them.
+    pub fn padded(info: &OperatorInfo) -> Self {
+        Self(Reporter::with_metric(info, ProblemKind::Padded, LATE_RECORDS))
+    }
+
     pub fn all(&self, rows: &RecordBatch, event_time_ms: i64) {
         self.0
             .report(None, rows.num_rows(), |row| late(rows, row, event_time_ms));

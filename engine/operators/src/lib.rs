@@ -19,6 +19,7 @@ mod state;
 mod testing;
 #[cfg(test)]
 mod time_to_live_tests;
+mod unique_keys;
 
 pub mod batch_over;
 pub mod calc;

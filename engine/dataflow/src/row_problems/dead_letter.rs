@@ -23,10 +23,10 @@ pub struct DeadLetter {
     pub position: Option<String>,
 }
 
-/// `None` for problems that drop no row.
+/// `None` for problems that cost no row or result.
 pub(super) fn label(kind: ProblemKind) -> Option<&'static str> {
     match kind {
-        ProblemKind::Late => Some("LATE"),
+        ProblemKind::Late | ProblemKind::Padded => Some("LATE"),
         ProblemKind::Skipped => Some("SKIPPED"),
         ProblemKind::Rejected => Some("REJECTED"),
         ProblemKind::Failed => Some("FAILED"),

@@ -20,6 +20,7 @@ use crate::input::{check_kinds, indexes};
 use crate::state::{
     AggregateTable, BatchKeys, Context, Keyed, KeyedOperator, State, Table, rows_of,
 };
+use crate::unique_keys::UniqueKeys;
 use changelog::{Emission, Touched};
 
 /// Groups that a LOCAL phase collects at most before it hands them on.
@@ -35,6 +36,7 @@ pub struct GroupAggregate<const EVERY_CHANGE: bool = false> {
     store: AggregateTable,
     /// The primitive that keeps whole rows, if only those can be taken back.
     kept_rows: Option<usize>,
+    unique_keys: Option<UniqueKeys>,
     encoder: KeyEncoder,
     output: SchemaRef,
     keys: BatchKeys,
@@ -102,6 +104,7 @@ impl<const EVERY_CHANGE: bool> KeyedOperator for GroupAggregate<EVERY_CHANGE> {
         Ok(Self {
             spec: spec.clone(),
             kept_rows: kept_rows(&spec.aggregates, &plan),
+            unique_keys: UniqueKeys::of(&spec.aggregates, &plan, &context.info)?,
             store: AggregateTable::new(Arc::new(plan), context)?.with_ttl(ttl_ms),
             encoder,
             output: context.output_schema.clone(),
@@ -126,6 +129,12 @@ impl<const EVERY_CHANGE: bool> KeyedOperator for GroupAggregate<EVERY_CHANGE> {
 
     fn process(&mut self, _: usize, mut batch: Batch, context: &mut Context<'_>) -> Result<()> {
         check_kinds(&batch, self.spec.input_retracts, "an aggregation")?;
+        if self.unique_keys.is_some() {
+            batch = self.admit(batch, &mut context.state)?;
+            if batch.num_rows() == 0 {
+                return Ok(());
+            }
+        }
         self.keys.encode(&self.encoder, batch.data())?;
         self.store.resolve(&mut self.keys, &mut context.state)?;
         if let Some(primitive) = self.kept_rows.filter(|_| self.spec.row_key.is_some())
@@ -182,6 +191,17 @@ impl<const EVERY_CHANGE: bool> KeyedOperator for GroupAggregate<EVERY_CHANGE> {
 impl<const EVERY_CHANGE: bool> GroupAggregate<EVERY_CHANGE> {
     fn is_local(&self) -> bool {
         self.spec.phase() == Phase::Local
+    }
+
+    /// Leaves out the rows on which JSON_OBJECTAGG would fail.
+    pub(crate) fn admit(&mut self, batch: Batch, state: &mut State<'_>) -> Result<Batch> {
+        let Some(unique_keys) = &self.unique_keys else {
+            return Ok(batch);
+        };
+        self.keys.encode(&self.encoder, batch.data())?;
+        // This ends the groups that have expired.
+        self.store.resolve(&mut self.keys, state)?;
+        unique_keys.admit(&batch, &self.keys, &[&self.store], state)
     }
 
     /// Counts insertions, and returns the change caused by each one.

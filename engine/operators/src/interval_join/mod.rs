@@ -11,7 +11,7 @@ mod rule;
 
 use weir_common::limits::BATCH_ROWS;
 use weir_dataflow::{Batch, Error, OpenContext, OperatorStates, Output, Result};
-use weir_layout::tables::{self, Declare, JoinSide};
+use weir_layout::tables::{self, Declare, JoinSide, preserves};
 use weir_proto::v1;
 use weir_proto::v1::JoinKind;
 
@@ -36,7 +36,8 @@ pub struct IntervalJoin {
     ended_ms: i64,
     /// `Some` while rows are being ended.
     due: Option<Due>,
-    late: LateRows,
+    /// By input.
+    late: [LateRows; 2],
 }
 
 /// The join's keys and kind, if they are valid.
@@ -92,7 +93,13 @@ impl KeyedOperator for IntervalJoin {
             progress,
             ended_ms: i64::MIN,
             due: None,
-            late: LateRows::new(&context.info),
+            late: [0, 1].map(|input| {
+                if preserves(join.kind(), input) {
+                    LateRows::padded(&context.info)
+                } else {
+                    LateRows::new(&context.info)
+                }
+            }),
         })
     }
 
@@ -105,7 +112,7 @@ impl KeyedOperator for IntervalJoin {
             self.now_ms = self.now_ms.max(context.now_ms);
         }
         let expired = self.joiner.rule.expired(input, &batch, self.now_ms)?;
-        self.late.at(batch.data(), &expired, self.now_ms);
+        self.late[input].at(batch.data(), &expired, self.now_ms);
         self.joiner.push((input, batch, self.now_ms), context)
     }
 

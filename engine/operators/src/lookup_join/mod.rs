@@ -17,6 +17,7 @@ use weir_dataflow::{
     Batch, Context, Error, KeyedState, LookupRows, LookupTable, OpenContext, Operator, Result,
     SlotWaker,
 };
+use weir_expr::ExprError;
 use weir_expr::eval::{Projector, evaluate_predicate};
 use weir_proto::v1;
 use weir_proto::v1::JoinKind;
@@ -176,14 +177,30 @@ impl Open {
         // By key: where its rows are.
         let mut places: Vec<Vec<(usize, usize)>> = vec![Vec::new(); keys as usize];
         let mut found = Vec::with_capacity(answers.len());
-        for (first_key, answer) in answers {
-            let (numbers, rows) = self.computed(answer)?;
-            for (row, key) in numbers.iter().enumerate() {
-                if let Some(places) = places.get_mut(first_key + *key as usize) {
-                    places.push((found.len(), row));
-                }
+        for (first_key, LookupRows { keys, rows }) in answers {
+            if keys.len() != rows.num_rows() {
+                return Err(Error::Internal(
+                    "a looked up table has not one key a row".to_owned(),
+                ));
             }
-            found.push(rows);
+            let computed = self.failed.split(keys.len(), |range| {
+                self.computed(&keys[range.clone()], rows.slice(range.start, range.len()))
+            });
+            let computed = computed.map_err(expression_error)?;
+            for (numbers, rows) in computed.results {
+                for (row, key) in numbers.iter().enumerate() {
+                    if let Some(places) = places.get_mut(first_key + *key as usize) {
+                        places.push((found.len(), row));
+                    }
+                }
+                found.push(rows);
+            }
+            for (row, error) in computed.failures {
+                let key = Some(first_key as u32 + keys[row]);
+                let askers = (0..).zip(&key_of_row).filter(|(_, own)| **own == key);
+                let askers = UInt32Array::from_iter_values(askers.map(|(asker, _)| asker));
+                self.report(batch.take(&askers)?.data(), (&rows, row), &error)?;
+            }
         }
         let mut pairs: Vec<Pair> = Vec::new();
         for (row, key) in key_of_row.iter().enumerate() {
@@ -194,23 +211,38 @@ impl Open {
     }
 
     /// Found rows as the query reads the table, each with its key's number.
-    fn computed(&self, answer: LookupRows) -> Result<(Vec<u32>, RecordBatch)> {
-        let LookupRows { keys, mut rows } = answer;
-        if keys.len() != rows.num_rows() {
-            return Err(Error::Internal(
-                "a looked up table has not one key a row".to_owned(),
-            ));
-        }
+    fn computed(
+        &self,
+        keys: &[u32],
+        mut rows: RecordBatch,
+    ) -> weir_expr::Result<(Vec<u32>, RecordBatch)> {
         if let Some(projector) = &self.projector {
-            rows = projector.apply(&rows).map_err(expression_error)?;
+            rows = projector.apply(&rows)?;
         }
         let Some(filter) = &self.filter else {
-            return Ok((keys, rows));
+            return Ok((keys.to_vec(), rows));
         };
-        let mask = evaluate_predicate(filter.as_ref(), &rows).map_err(expression_error)?;
+        let mask = evaluate_predicate(filter.as_ref(), &rows)?;
         let rest = keys.iter().zip(kept(&mask)).filter(|(_, keep)| *keep);
         let keys = rest.map(|(key, _)| *key).collect();
         Ok((keys, arrow::compute::filter_record_batch(&rows, &mask)?))
+    }
+
+    /// As for a failed condition, each row that has asked for the found one is a dead letter together with it.
+    fn report(
+        &self,
+        askers: &RecordBatch,
+        (found, row): (&RecordBatch, usize),
+        error: &ExprError,
+    ) -> Result<()> {
+        let count = askers.num_rows();
+        let repeated = take_all(found.columns(), &UInt32Array::from_value(row as u32, count))?;
+        let fields = [askers, found].map(|side| side.schema_ref().fields().to_vec());
+        let schema = Arc::new(Schema::new(fields.concat()));
+        let pairs = rows_of(&schema, [askers.columns(), &repeated].concat(), count)?;
+        let failures = Vec::from_iter((0..count).map(|pair| (pair, error)));
+        self.failed.report(&pairs, &failures);
+        Ok(())
     }
 
     fn emit(

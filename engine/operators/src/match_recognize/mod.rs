@@ -5,6 +5,7 @@
 
 mod partition;
 mod pattern;
+mod step;
 mod timeouts;
 mod values;
 
@@ -13,7 +14,7 @@ use arrow::compute::{
     SortColumn, SortOptions, concat_batches, filter_record_batch, lexsort_to_indices,
     take_record_batch,
 };
-use arrow::datatypes::SchemaRef;
+use arrow::datatypes::{Schema, SchemaRef};
 use std::sync::Arc;
 use weir_dataflow::key::{EncodedKeys, KeyEncoder};
 use weir_dataflow::{Batch, Error, OpenContext, OperatorStates, Result};
@@ -24,6 +25,7 @@ use weir_proto::v1;
 use weir_proto::v1::match_recognize::Skip as SkipKind;
 
 use crate::calc::{decode_projection, expression_error};
+use crate::failed_rows::FailedRows;
 use crate::input::{check_kinds, schemas};
 use crate::late::LateRows;
 use crate::progress::Progress;
@@ -34,7 +36,8 @@ use crate::state::{
 };
 use crate::window::millis;
 use partition::Partition;
-use pattern::{Pattern, Run, Skip, Variable};
+use pattern::{Pattern, Skip, Variable};
+use step::Stepper;
 use values::{Condition, Values};
 
 /// See [`v1::MatchRecognize`].
@@ -59,6 +62,7 @@ pub struct MatchRecognize {
     /// The last watermark that was forwarded, if it is held back.
     forwarded_ms: i64,
     late: LateRows,
+    failed: FailedRows,
     keys: BatchKeys,
     rows: EncodedKeys,
     /// Matches that were found: partition, and values.
@@ -149,6 +153,7 @@ impl KeyedOperator for MatchRecognize {
             order: spec.order.clone(),
             forwarded_ms: i64::MIN,
             late: LateRows::new(&context.info),
+            failed: FailedRows::new(&context.info),
             keys: BatchKeys::default(),
             rows: EncodedKeys::default(),
             found: Vec::new(),
@@ -266,37 +271,25 @@ impl MatchRecognize {
         let held: Vec<_> = self.keys.distinct.iter().map(held).collect();
         let narrow = self.values.narrow(rows)?;
         self.values.encoder().encode_into(&narrow, &mut self.rows)?;
-        let local = self
-            .conditions
-            .iter()
-            .map(|condition| match condition {
-                Some(condition) if condition.is_local => {
-                    self.values.test_rows(condition, &narrow).map(Some)
-                }
-                _ => Ok(None),
-            })
-            .collect::<Result<Vec<_>>>()?;
+        // An error counts only if a run tests that row, so the condition is then evaluated for each run.
+        let known = self.conditions.iter().map(|condition| {
+            let local = condition.as_ref().filter(|condition| condition.is_local)?;
+            self.values.test_rows(local, &narrow).ok()
+        });
+        let stepper = Stepper {
+            pattern: &self.pattern,
+            conditions: &self.conditions,
+            values: &self.values,
+            failed: &self.failed,
+            rows,
+            known: known.collect(),
+        };
         for (row, (slot, time_ms)) in self.keys.slots.iter().zip(times).enumerate() {
-            self.partitions.update(*slot, |partition| {
-                let number = partition.next_row();
-                partition.push(self.rows.get(row).into());
-                let mut runs = std::mem::take(&mut partition.runs);
-                let mut test = |variable: usize, run: &Run| match (
-                    &local[variable],
-                    &self.conditions[variable],
-                ) {
-                    (Some(known), _) => Ok(known.value(row)),
-                    (None, Some(condition)) => self.values.test(condition, partition, run),
-                    (None, None) => Ok(true),
-                };
-                for run in self.pattern.step(&mut runs, number, *time_ms, &mut test)? {
-                    self.found
-                        .push((*slot, self.values.of_match(partition, &run, *time_ms)?));
-                }
-                partition.runs = runs;
-                partition.forget();
-                Ok::<_, Error>(())
+            let found = self.partitions.update(*slot, |partition| {
+                stepper.step(partition, (row, self.rows.get(row)), *time_ms)
             })?;
+            self.found
+                .extend(found.into_iter().map(|values| (*slot, values)));
         }
         held.into_iter()
             .for_each(|(slot, held_ms)| self.set_timers(slot, held_ms));
@@ -313,12 +306,26 @@ impl MatchRecognize {
             .iter()
             .map(|(slot, _)| self.partitions.key(*slot))
             .collect();
-        let mut columns = self.encoder.decode(&keys)?;
+        let keys = self.encoder.decode(&keys)?;
         let values = concat_batches(&self.values.schema, found.iter().map(|(_, values)| values))?;
-        let measured = self.measures.apply(&values).map_err(expression_error)?;
-        columns.extend(measured.columns().iter().cloned());
-        let data = rows_of(&self.output, columns, found.len())?;
-        context.out.emit(Batch::inserts(data))
+        let measured = self.failed.split(found.len(), |range| {
+            let measures = self.measures.apply(&values.slice(range.start, range.len()));
+            Ok((range, measures?))
+        });
+        let measured = measured.map_err(expression_error)?;
+        if !measured.failures.is_empty() {
+            let fields = &self.output.fields()[..keys.len()];
+            let schema = Arc::new(Schema::new([fields, values.schema_ref().fields()].concat()));
+            let matches = rows_of(&schema, [&keys, values.columns()].concat(), found.len())?;
+            self.failed.report(&matches, &measured.failures);
+        }
+        for (range, measures) in measured.results {
+            let keys = keys.iter().map(|key| key.slice(range.start, range.len()));
+            let columns = keys.chain(measures.columns().iter().cloned()).collect();
+            let data = rows_of(&self.output, columns, range.len())?;
+            context.out.emit(Batch::inserts(data))?;
+        }
+        Ok(())
     }
 }
 

@@ -33,6 +33,11 @@ impl Partition {
         self.rows.push_back(row);
     }
 
+    /// Undoes [`Self::push`].
+    pub fn pop(&mut self) {
+        self.row_bytes -= self.rows.pop_back().map_or(0, |row| cost(&row));
+    }
+
     /// The bytes of a row that a run holds.
     pub fn row(&self, number: u64) -> Option<&[u8]> {
         let index = usize::try_from(number.checked_sub(self.first)?).ok()?;

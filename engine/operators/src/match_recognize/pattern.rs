@@ -45,7 +45,7 @@ pub struct Run {
 }
 
 /// The runs of one partition.
-#[derive(Debug, Default, PartialEq, Eq)]
+#[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub struct Runs {
     /// Under way, by their first row.
     pub partial: Vec<Run>,

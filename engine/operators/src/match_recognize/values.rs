@@ -10,6 +10,7 @@ use weir_dataflow::agg::MATCH_ROWTIME;
 use weir_dataflow::key::KeyEncoder;
 use weir_dataflow::schema::decode_schema;
 use weir_dataflow::{Error, Result};
+use weir_expr::eval::evaluate;
 use weir_layout::tables::{Aggregates, Columns};
 use weir_proto::v1;
 use weir_proto::v1::match_value::Pick;
@@ -55,6 +56,26 @@ pub struct Condition {
     needed: Vec<usize>,
     /// It reads the new row only, so that it can be found for many rows at once.
     pub is_local: bool,
+    /// Its parts that can fail, and read nothing but the new row.
+    local_parts: Vec<Arc<dyn PhysicalExpr>>,
+}
+
+impl Condition {
+    /// Whether it holds, for rows of [`Values::schema`]. NULL is not true.
+    pub fn test(&self, values: &RecordBatch) -> Result<BooleanArray> {
+        weir_expr::eval::evaluate_predicate(self.expr.as_ref(), values).map_err(expression_error)
+    }
+
+    /// Whether a failed [`Self::test`] would have failed with any earlier rows.
+    pub fn fails_on_new_row(&self, values: &RecordBatch) -> bool {
+        let fails = |part: &Arc<dyn PhysicalExpr>| evaluate(part.as_ref(), values).is_err();
+        self.is_local || self.local_parts.iter().any(fails)
+    }
+
+    /// Only the values that it reads.
+    pub fn read(&self, values: &RecordBatch) -> Result<RecordBatch> {
+        Ok(values.project(&self.needed)?)
+    }
 }
 
 impl Values {
@@ -119,19 +140,32 @@ impl Values {
     /// The condition of a variable.
     pub fn condition(&self, expr: &v1::Expr, variable: usize) -> Result<Condition> {
         let expr = decode(expr, &self.schema)?;
-        let needed: Vec<usize> = collect_columns(&expr)
-            .iter()
-            .map(datafusion_physical_expr::expressions::Column::index)
-            .collect();
-        let is_local = needed.iter().all(|value| {
-            let value = &self.values[*value];
-            let is_own = value.variable.is_none_or(|of| of == variable);
-            is_own && matches!(value.from, From::Last(0, _))
-        });
+        let columns = collect_columns(&expr);
+        let mut needed = Vec::from_iter(columns.iter().map(|column| column.index()));
+        needed.sort_unstable();
+        let is_local = |part: &Arc<dyn PhysicalExpr>| {
+            collect_columns(part).iter().all(|column| {
+                let value = &self.values[column.index()];
+                let is_own = value.variable.is_none_or(|of| of == variable);
+                is_own && matches!(value.from, From::Last(0, _))
+            })
+        };
+        let (mut local_parts, mut pending) = (Vec::new(), vec![&expr]);
+        while let Some(part) = pending.pop() {
+            if !weir_expr::can_fail(part) {
+                continue;
+            }
+            if is_local(part) {
+                local_parts.push(Arc::clone(part));
+            } else {
+                pending.extend(part.children());
+            }
+        }
         Ok(Condition {
+            is_local: is_local(&expr),
             expr,
             needed,
-            is_local,
+            local_parts,
         })
     }
 
@@ -154,30 +188,22 @@ impl Values {
                 _ => new_null_array(field.data_type(), rows.num_rows()),
             });
         }
-        self.evaluate(condition, columns, rows.num_rows())
+        condition.test(&rows_of(&self.schema, columns, rows.num_rows())?)
     }
 
-    /// Whether a condition holds for a run.
-    pub fn test(&self, condition: &Condition, partition: &Partition, run: &Run) -> Result<bool> {
+    /// What a condition reads of a run, as one row of [`Self::schema`].
+    pub fn of_run(
+        &self,
+        condition: &Condition,
+        partition: &Partition,
+        run: &Run,
+    ) -> Result<RecordBatch> {
         let mut columns = self.nulls.clone();
         let mut rows = Decoded::default();
         for value in &condition.needed {
             columns[*value] = self.value(*value, partition, run, &mut rows)?;
         }
-        let holds = self.evaluate(condition, columns, 1)?;
-        Ok(holds.value(0))
-    }
-
-    /// NULL is not true.
-    fn evaluate(
-        &self,
-        condition: &Condition,
-        columns: Vec<ArrayRef>,
-        rows: usize,
-    ) -> Result<BooleanArray> {
-        let batch = rows_of(&self.schema, columns, rows)?;
-        weir_expr::eval::evaluate_predicate(condition.expr.as_ref(), &batch)
-            .map_err(expression_error)
+        rows_of(&self.schema, columns, 1)
     }
 
     /// All values of a match that is emitted at `time_ms`, as one row of [`Self::schema`].

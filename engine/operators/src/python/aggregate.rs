@@ -20,10 +20,12 @@ use weir_dataflow::{
 use weir_proto::v1;
 
 use super::calls::{self, BoundCall, logical};
+use super::failures::Failures;
 use super::relabel::{relabel, wire_type};
 use super::{StartWorker, Worker, invalid};
 use crate::accumulator::python::{Unpacked, pack};
 use crate::every_change::process_runs;
+use crate::failed_rows::FailedRows;
 use crate::group_aggregate::GroupAggregateOperator;
 use crate::input::indexes;
 use steps::{Start, steps};
@@ -47,6 +49,7 @@ pub struct PythonAggregate {
     batches: VecDeque<Batch>,
     /// The first batch is applied as of this time, so that none of its groups expires in flight.
     submitted_ms: i64,
+    failed: FailedRows,
 }
 
 impl PythonAggregate {
@@ -89,15 +92,18 @@ impl PythonAggregate {
             worker: start(&bound)?,
             batches: VecDeque::new(),
             submitted_ms: 0,
+            failed: FailedRows::default(),
         })
     }
 
     fn submit_first(&mut self, context: &mut Context<'_>) -> Result<()> {
-        let Some(batch) = self.batches.front() else {
+        let Some(batch) = self.batches.front_mut() else {
             return Ok(());
         };
         self.submitted_ms = context.now_ms;
         let preview = (self.inner).run(context, |operator, context| {
+            // The worker must not count rows that the operator leaves out.
+            *batch = operator.admit(batch.clone(), &mut context.state)?;
             operator.preview(batch, &mut context.state)
         })?;
         let groups = || preview.groups.iter().map(|group| *group as usize);
@@ -176,9 +182,18 @@ impl Pipeline for PythonAggregate {
             .batches
             .pop_front()
             .ok_or_else(|| invalid("there is no request for it"))?;
+        let failures = Failures::report(&response, &batch, self.failed.reporter())?;
+        let others = UInt32Array::from_iter_values(failures.others(0..batch.num_rows() as u32));
+        if others.len() < batch.num_rows() {
+            // No call may count a failed row, so all start again without it.
+            self.batches.push_front(batch.take(&others)?);
+            self.submit_first(context)?;
+            return Ok(Emitted::Part);
+        }
         let batch = self.with_accumulators(&batch, &response.columns)?;
         let now_ms = std::mem::replace(&mut context.now_ms, self.submitted_ms);
         match &self.run_keys {
+            _ if batch.num_rows() == 0 => {}
             Some(keys) => process_runs(&mut self.inner, keys, 0, &batch, context)?,
             None => self.inner.process(0, batch, context)?,
         }
@@ -190,6 +205,7 @@ impl Pipeline for PythonAggregate {
 
 impl Operator for PythonAggregate {
     fn open(&mut self, context: OpenContext, state: &mut dyn KeyedState) -> Result<()> {
+        self.failed = FailedRows::new(&context.info);
         self.inner.open(context, state)
     }
 

@@ -7,6 +7,7 @@
 //! As in Flink, sessions over TIMESTAMP_LTZ are formed in local time. The state holds instants, so [`Sessions`] is the only place with local times.
 
 mod sessions;
+mod unique_keys;
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -29,6 +30,7 @@ use crate::state::{
     AggregateTable, BatchKeys, Context, KeyedOperator, State, Table, TimerSource, Timers,
     ValueTable,
 };
+use crate::unique_keys::UniqueKeys;
 use crate::window::Span;
 use crate::window_aggregate::emit::{Emitter, output_types};
 use crate::window_aggregate::millis;
@@ -61,6 +63,7 @@ pub struct SessionAggregate {
     /// More sessions may have ended by this time than were emitted.
     firing_until_ms: Option<i64>,
     late: LateRows,
+    unique_keys: Option<UniqueKeys>,
     keys: BatchKeys,
     /// Keys with the name of a session in front.
     named: BatchKeys,
@@ -88,6 +91,7 @@ impl KeyedOperator for SessionAggregate {
         Ok(Self {
             spec: spec.clone(),
             window: spec.window.unwrap_or_default(),
+            unique_keys: UniqueKeys::of(&spec.aggregates, &plan, &context.info)?,
             store: AggregateTable::new(plan, context)?.with_unhashed(NAME),
             sessions: ValueTable::new(SESSIONS, context).derived_with_timers(),
             timers: Timers::new(TIMERS, context),
@@ -232,6 +236,7 @@ impl SessionAggregate {
 
     /// Counts rows into their sessions, or out of them.
     fn count(&mut self, batch: &Batch, times: &[i64], state: &mut State<'_>) -> Result<()> {
+        let admitted = self.check_keys(batch, times, state)?;
         self.keys.encode(&self.emitter.encoder, batch.data())?;
         self.sessions.resolve(&mut self.keys, state)?;
         let (mut kept, mut ids, mut merges) = (Vec::new(), Vec::new(), Vec::new());
@@ -241,6 +246,9 @@ impl SessionAggregate {
         let mut late = Vec::new();
         let mut watermark = (i64::MIN, i64::MIN);
         for (row, (time, instant)) in local.iter().zip(times.iter()).enumerate() {
+            if admitted.as_ref().is_some_and(|mask| !mask.value(row)) {
+                continue;
+            }
             let watermark_ms = self.progress.of_hash(self.keys.hashes[row]);
             if watermark.0 != watermark_ms {
                 watermark = (watermark_ms, self.emitter.clock.watermark(watermark_ms));

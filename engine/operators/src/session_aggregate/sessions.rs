@@ -45,7 +45,7 @@ impl Sessions {
                 merged: Vec::new(),
             };
         }
-        let touches = |session: &&Session| session.start <= row.end && row.start <= session.end;
+        let touches = |session: &&Session| session.touches(&row);
         let mut touched: Vec<Session> = self.0.iter().filter(touches).copied().collect();
         touched.sort_unstable_by_key(|session| session.start);
         let end = touched
@@ -84,6 +84,11 @@ impl Sessions {
 }
 
 impl Session {
+    /// Whether the two become one.
+    pub fn touches(&self, other: &Self) -> bool {
+        self.start <= other.end && other.start <= self.end
+    }
+
     /// The watermark that ends it.
     pub fn due_ms(&self) -> i64 {
         self.end.saturating_sub(1)

@@ -32,6 +32,8 @@ use versions::Versions;
 
 /// A list in the snapshot: the number of the next row of an updated left input, 8 bytes big-endian.
 const NEXT_ROW: &str = "next row";
+/// How long a late row waits for the next watermark. After one from the future, there is none.
+const OVERDUE_MS: i64 = 1000;
 
 /// See [`v1::TemporalJoin`].
 pub struct TemporalJoin {
@@ -49,6 +51,8 @@ pub struct TemporalJoin {
     versions: Versions,
     next_row: i64,
     watermark_ms: i64,
+    /// By the clock: since when rows wait that the watermark had passed when they came.
+    overdue_since_ms: Option<i64>,
     late: LateRows,
 }
 
@@ -97,7 +101,12 @@ impl KeyedOperator for TemporalJoin {
             versions: Versions::new(&versions, (right_time, spec.newest_only), context)?,
             next_row: next_row(context)?,
             watermark_ms: i64::MIN,
-            late: LateRows::new(&context.info),
+            overdue_since_ms: None,
+            late: if join.kind() == JoinKind::Left {
+                LateRows::padded(&context.info)
+            } else {
+                LateRows::new(&context.info)
+            },
         })
     }
 
@@ -107,7 +116,7 @@ impl KeyedOperator for TemporalJoin {
 
     fn process(&mut self, input: usize, batch: Batch, context: &mut Context<'_>) -> Result<()> {
         match input {
-            0 => self.wait(&batch),
+            0 => self.wait(&batch, context.now_ms),
             _ => self
                 .versions
                 .add(&batch, self.watermark_ms, &mut context.state),
@@ -123,19 +132,21 @@ impl KeyedOperator for TemporalJoin {
         context.repeat_watermark = step_ms < watermark_ms;
         let previous_ms = self.watermark_ms;
         self.watermark_ms = previous_ms.max(step_ms);
-        let taken = self
-            .pending
-            .take_until(self.watermark_ms, &mut context.state)?;
-        if self.retracts && !taken.is_empty() {
-            let rows = concat_batches(&self.waiting, &taken)?;
-            self.emit(&in_order(&rows)?, previous_ms, context)?;
-        } else {
-            taken
-                .iter()
-                .try_for_each(|rows| self.emit(rows, previous_ms, context))?;
-        }
-        self.versions.found_all(self.watermark_ms);
+        self.release(previous_ms, context)?;
         Ok(watermark_ms)
+    }
+
+    fn tick(&mut self, context: &mut Context<'_>) -> Result<()> {
+        match self.overdue_since_ms {
+            Some(since_ms) if context.now_ms.saturating_sub(since_ms) >= OVERDUE_MS => {
+                self.release(self.watermark_ms, context)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn can_sleep(&self) -> bool {
+        self.overdue_since_ms.is_none()
     }
 
     fn snapshot(&mut self, lists: &mut OperatorStates, _: &mut Context<'_>) -> Result<()> {
@@ -167,7 +178,7 @@ fn in_order(rows: &RecordBatch) -> Result<RecordBatch> {
 
 impl TemporalJoin {
     /// Keeps left rows until their time has come.
-    fn wait(&mut self, batch: &Batch) -> Result<()> {
+    fn wait(&mut self, batch: &Batch, now_ms: i64) -> Result<()> {
         check_kinds(batch, self.retracts, "a temporal join")?;
         let rows = batch.num_rows();
         let mut columns = batch.data().columns().to_vec();
@@ -180,7 +191,28 @@ impl TemporalJoin {
         }
         let waiting = rows_of(&self.waiting, columns, rows)?;
         let times = millis(waiting.column(self.left_time))?;
+        if times.values().iter().any(|time| *time <= self.watermark_ms) {
+            self.overdue_since_ms.get_or_insert(now_ms);
+        }
         self.pending.add(&waiting, times.values())
+    }
+
+    /// Emits the rows that the watermark has passed.
+    fn release(&mut self, previous_ms: i64, context: &mut Context<'_>) -> Result<()> {
+        self.overdue_since_ms = None;
+        let taken = self
+            .pending
+            .take_until(self.watermark_ms, &mut context.state)?;
+        if self.retracts && !taken.is_empty() {
+            let rows = concat_batches(&self.waiting, &taken)?;
+            self.emit(&in_order(&rows)?, previous_ms, context)?;
+        } else {
+            taken
+                .iter()
+                .try_for_each(|rows| self.emit(rows, previous_ms, context))?;
+        }
+        self.versions.found_all(self.watermark_ms);
+        Ok(())
     }
 
     /// Left rows whose time has come, with their versions. `previous_ms` is the watermark before this one.

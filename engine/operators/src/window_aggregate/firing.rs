@@ -4,7 +4,7 @@
 //! the accumulators always equal what was last emitted, so retractions need no extra state. To delay a firing, the input rows wait in
 //! memory instead; a snapshot fires them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, UInt32Array};
@@ -22,8 +22,9 @@ use crate::accumulator::{AggregatePlan, results};
 use crate::group_aggregate::changelog::{Emission, Touched};
 use crate::late::LateRows;
 use crate::state::{
-    AggregateTable, BatchKeys, Context, KeyedOperator, Table, WindowReader, WindowTable,
+    AggregateTable, BatchKeys, Context, KeyedOperator, State, Table, WindowReader, WindowTable,
 };
+use crate::unique_keys::{ObjectKeys, UniqueKeys};
 use crate::window::{Span, is_complete};
 
 /// See [`v1::WindowAggregate`] and [`v1::WindowFiring`].
@@ -39,6 +40,7 @@ pub struct Firing {
     grouped: SchemaRef,
     keys: BatchKeys,
     late: LateRows,
+    unique_keys: Option<UniqueKeys>,
 }
 
 /// The rows of a window that wait for its next firing.
@@ -71,6 +73,7 @@ impl KeyedOperator for Firing {
         Ok(Self {
             window: spec.window.unwrap_or_default(),
             firing,
+            unique_keys: UniqueKeys::of(&spec.aggregates, &plan, &context.info)?,
             lateness: Lateness::restore(firing.allowed_lateness_ms, &emitter.clock, context)?,
             slicing: Slicing::new(&spec.window.unwrap_or_default())?,
             windows: WindowTable::new(plan, spec, context)?,
@@ -96,7 +99,9 @@ impl KeyedOperator for Firing {
         if batch.num_rows() == 0 {
             return Ok(());
         }
-        for (window, rows) in self.assign(&batch, context.now_ms)? {
+        let mut assigned = self.assign(&batch, context.now_ms)?;
+        self.admit(&batch, &mut assigned, &mut context.state)?;
+        for (window, rows) in assigned {
             self.add(window, batch.take(&UInt32Array::from(rows))?, context)?;
         }
         if self.other_bytes() > context.state.budget() / 2 {
@@ -184,6 +189,51 @@ impl Firing {
         }
         self.late.at(batch.data(), &late, progress.furthest_ms());
         Ok(windows)
+    }
+
+    /// Removes a row from all its windows if JSON_OBJECTAGG would fail on it in one.
+    fn admit(
+        &mut self,
+        batch: &Batch,
+        assigned: &mut BTreeMap<Span, Vec<u32>>,
+        state: &mut State<'_>,
+    ) -> Result<()> {
+        let Some(unique_keys) = &self.unique_keys else {
+            return Ok(());
+        };
+        let mut windows = vec![Vec::new(); batch.num_rows()];
+        let mut waiting = HashMap::<(Span, Vec<u8>), ObjectKeys>::new();
+        for (window, rows) in assigned.iter() {
+            for row in rows {
+                windows[*row as usize].push(*window);
+            }
+            let delayed = self.delayed.get(window).into_iter();
+            for rows in delayed.flat_map(|delayed| &delayed.batches) {
+                self.keys.encode(&self.emitter.encoder, rows.data())?;
+                for (row, group) in self.keys.encoded.iter().enumerate() {
+                    let keys = unique_keys.of_row(rows.data(), row)?.unwrap_or_default();
+                    let object = waiting.entry((*window, group.to_vec()));
+                    object.or_default().extend(keys);
+                }
+            }
+        }
+        self.keys.encode(&self.emitter.encoder, batch.data())?;
+        let groups = &self.keys;
+        let objects_of = |row: usize| {
+            let object = |window: &Span| (*window, groups.encoded.get(row));
+            windows[row].iter().map(object).collect()
+        };
+        let admitted = unique_keys.check(batch.data(), objects_of, |(window, group), row| {
+            let table = self.windows.slices().get(&window);
+            let mut keys = unique_keys.stored(table, (group, groups.hashes[row]), state)?;
+            keys.extend(waiting.remove(&(window, group.to_vec())).unwrap_or_default());
+            Ok(keys)
+        })?;
+        assigned.retain(|_, rows| {
+            rows.retain(|row| admitted.value(*row as usize));
+            !rows.is_empty()
+        });
+        Ok(())
     }
 
     fn add(&mut self, window: Span, rows: Batch, context: &mut Context<'_>) -> Result<()> {

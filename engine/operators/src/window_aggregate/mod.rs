@@ -27,6 +27,7 @@ use crate::accumulator::AggregatePlan;
 use crate::input::{check_kinds, schemas};
 use crate::late::LateRows;
 use crate::state::{BatchKeys, Context, KeyedOperator, Table, WindowTable};
+use crate::unique_keys::UniqueKeys;
 use crate::window::{Span, split};
 use emit::Emitter;
 pub use firing::Firing;
@@ -52,6 +53,7 @@ pub struct WindowAggregate {
     emitter: Emitter,
     time_from: TimeFrom,
     late: LateRows,
+    unique_keys: Option<UniqueKeys>,
     /// LOCAL: the latest watermark, in local time.
     forwarded_ms: i64,
     keys: BatchKeys,
@@ -132,6 +134,7 @@ impl KeyedOperator for WindowAggregate {
         let plan = Arc::new(AggregatePlan::new(groups.aggregates, outputs)?);
         Ok(Self {
             spec: spec.clone(),
+            unique_keys: UniqueKeys::of(&spec.aggregates, &plan, &context.info)?,
             slices: Slices {
                 slicing: Self::slicing(spec)?,
                 table: WindowTable::new(plan, spec, context)?,
@@ -268,7 +271,12 @@ impl WindowAggregate {
                 self.report_late(part.data());
                 continue;
             }
-            let part = self.in_time(slice, part)?;
+            let mut part = self.in_time(slice, part)?;
+            if let Some(unique_keys) = &self.unique_keys {
+                self.keys.encode(&self.emitter.encoder, part.data())?;
+                let tables = self.slices.in_windows_of(slice);
+                part = unique_keys.admit(&part, &self.keys, &tables, &mut context.state)?;
+            }
             if part.num_rows() == 0 {
                 continue;
             }

@@ -40,6 +40,23 @@ impl Slices {
         self.slicing.next_window(slice, i64::MIN).is_none()
     }
 
+    /// The slices that share a window with this one, except windows that have fired.
+    pub fn in_windows_of(&self, slice: Span) -> Vec<&AggregateTable> {
+        let all = self.table.slices();
+        if self.is_one_slice() {
+            return Vec::from_iter(all.get(&slice));
+        }
+        let progress = self.table.progress.watermark_ms();
+        let shares_window = |other: &Span| {
+            // The later slice's first window has the earliest start.
+            let (earlier, later) = (slice.min(*other), slice.max(*other));
+            let window = self.slicing.next_window(later, progress);
+            window.is_some_and(|window| window.start <= earlier.start)
+        };
+        let shared = all.iter().filter(|(other, _)| shares_window(other));
+        shared.map(|(_, groups)| groups).collect()
+    }
+
     /// The next window that is complete at `watermark`, oldest first. The caller fires it, then calls this again; `None`: that was all.
     pub fn next_complete(&mut self, watermark: i64, state: &mut State<'_>) -> Result<Option<Span>> {
         let one_slice = self.is_one_slice();

@@ -1,6 +1,6 @@
 //! How an [`AggregateTable`] reads what is not cached.
 
-use arrow::array::RecordBatch;
+use arrow::array::{ArrayRef, RecordBatch};
 use weir_common::key_group::hash_key;
 use weir_dataflow::{Error, Result, StateTable};
 
@@ -22,6 +22,29 @@ impl AggregateTable {
         self.keys.complete = false;
         self.evicted_values.take_if(|_| !self.plan.sets.is_empty());
         self.evict(0.0)
+    }
+
+    /// The partial results of some primitives for one group. Empty if there is no such group. Unlike [`Self::resolve`], it adds no slot.
+    pub fn peek(
+        &self,
+        key: &[u8],
+        hash: u64,
+        primitives: &[usize],
+        state: &mut State<'_>,
+    ) -> Result<Vec<ArrayRef>> {
+        if let Some(slot) = self.keys.table.find(key, hash) {
+            let columns = self.accumulators.columns();
+            let gather = |primitive: &usize| columns[*primitive].gather(&[slot]);
+            return primitives.iter().map(gather).collect();
+        }
+        if self.keys.complete {
+            return Ok(Vec::new());
+        }
+        let mut copy = self.emptied()?;
+        let slot = copy.keys.table.slot_of(key, hash);
+        copy.grow();
+        copy.load(&[slot], state)?;
+        copy.peek(key, hash, primitives, state)
     }
 
     pub(super) fn load(&mut self, slots: &[u32], state: &mut State<'_>) -> Result<()> {

@@ -17,6 +17,10 @@ pub fn cause(problem: &v1::RowProblem) -> String {
     };
     let what = match problem.kind() {
         Kind::Late => removed("dropped", "late row"),
+        Kind::Padded if problem.dead_lettered => {
+            format!("emitted {count} late row{s} with NULLs, and sent a copy to the dead-letter table")
+        }
+        Kind::Padded => format!("emitted {count} late row{s} with NULLs"),
         Kind::Skipped => removed("skipped", "undecodable record"),
         Kind::Rejected => removed("dropped", "rejected row"),
         Kind::Failed => removed("dropped", "failed row"),
@@ -42,7 +46,7 @@ pub fn next_step(problem: &v1::RowProblem) -> String {
     if is_dropped && !problem.dead_lettered {
         steps.push("to keep such rows, set `table.exec.dead-letter-table`".to_owned());
     }
-    if problem.severity() == Severity::Serious && (is_dropped || problem.kind() == Kind::Nulled) {
+    if problem.severity() == Severity::Serious && (is_dropped || matches!(problem.kind(), Kind::Nulled | Kind::Padded)) {
         steps.push(format!("if this is expected, raise `{TOLERATED_SHARE}`"));
     }
     steps.join("; ")
@@ -50,12 +54,12 @@ pub fn next_step(problem: &v1::RowProblem) -> String {
 
 fn remedy(problem: &v1::RowProblem) -> &'static str {
     match problem.kind() {
-        Kind::Late if problem.severity() == Severity::Blocking => {
+        Kind::Late | Kind::Padded if problem.severity() == Severity::Blocking => {
             "a future timestamp has advanced the event time, which is part of the state; set \
              `scan.watermark.max-future` on the source table, then run `weir app \
              reset-event-time NAME` or start from a snapshot taken before that row"
         }
-        Kind::Late => "check the rows' timestamps, or increase the delay in the WATERMARK clause",
+        Kind::Late | Kind::Padded => "check the rows' timestamps, or increase the delay in the WATERMARK clause",
         Kind::Skipped => "correct the producer, or the table's format options",
         Kind::Rejected => "correct or filter these rows in the query",
         Kind::Failed => "handle these values in the query, for example with TRY_CAST or CASE",

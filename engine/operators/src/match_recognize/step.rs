@@ -1,0 +1,76 @@
+//! Gives one row to the runs of its partition, and decides what a failed DEFINE costs.
+
+use arrow::array::{BooleanArray, RecordBatch};
+use weir_dataflow::{Error, Result};
+
+use super::partition::Partition;
+use super::pattern::{Pattern, Run, Runs};
+use super::values::{Condition, Values};
+use crate::failed_rows::FailedRows;
+
+/// The rows of a batch, and how they are matched.
+pub struct Stepper<'a> {
+    pub pattern: &'a Pattern,
+    pub conditions: &'a [Option<Condition>],
+    pub values: &'a Values,
+    pub failed: &'a FailedRows,
+    pub rows: &'a RecordBatch,
+    /// By variable: its result for each row, if that is known in advance.
+    pub known: Vec<Option<BooleanArray>>,
+}
+
+impl Stepper<'_> {
+    /// Returns the values of the matches that are found now.
+    pub fn step(
+        &self,
+        partition: &mut Partition,
+        (row, encoded): (usize, &[u8]),
+        time_ms: i64,
+    ) -> Result<Vec<RecordBatch>> {
+        let number = partition.next_row();
+        partition.push(encoded.into());
+        let mut runs = std::mem::take(&mut partition.runs);
+        let before: Option<Runs> = self.failed.diverts_errors().then(|| runs.clone());
+        let mut failed_runs = Vec::new();
+        let mut test = |variable: usize, run: &Run| {
+            let condition = match (&self.known[variable], &self.conditions[variable]) {
+                (Some(known), _) => return Ok(known.value(row)),
+                (None, None) => return Ok(true),
+                (None, Some(condition)) => condition,
+            };
+            let values = self.values.of_run(condition, partition, run)?;
+            match condition.test(&values) {
+                // To drop the new row for the value of an earlier one would drop every further row too.
+                Err(Error::Expression(error))
+                    if before.is_some() && !condition.fails_on_new_row(&values) =>
+                {
+                    failed_runs.push((condition.read(&values)?, error));
+                    Ok(false)
+                }
+                holds => holds.map(|holds| holds.value(0)),
+            }
+        };
+        let stepped = self.pattern.step(&mut runs, number, time_ms, &mut test);
+        let matches = match (stepped, before) {
+            (Err(Error::Expression(error)), Some(before)) => {
+                partition.pop();
+                partition.runs = before;
+                self.failed.report(self.rows, &[(row, error)]);
+                return Ok(Vec::new());
+            }
+            (stepped, _) => stepped?,
+        };
+        // Runs that differ only in rows which the condition does not read fail alike.
+        failed_runs.dedup();
+        for (values, error) in failed_runs {
+            self.failed.report(&values, &[(0, error)]);
+        }
+        let found = matches
+            .iter()
+            .map(|run| self.values.of_match(partition, run, time_ms))
+            .collect();
+        partition.runs = runs;
+        partition.forget();
+        found
+    }
+}
