@@ -5,6 +5,7 @@ mod args;
 mod backfill;
 mod cluster_version;
 mod control;
+mod dead_letters;
 mod definition;
 mod deploy;
 mod diff;
@@ -47,6 +48,7 @@ pub async fn run(config: &Config, command: AppCommand) -> anyhow::Result<()> {
         }
         AppCommand::Stacks(args) => Subject::application(config, args)?.stacks().await,
         AppCommand::State(args) => state::run(config, args).await,
+        AppCommand::DeadLetters(args) => dead_letters::run(config, args).await,
         AppCommand::History(args) => inspect::history(config, args).await,
         AppCommand::Show(args) => inspect::show(config, args).await,
         AppCommand::Start(args) => control::start(config, args).await,

@@ -43,6 +43,8 @@ pub enum AppCommand {
     Stacks(NameArgs),
     /// List the tables of an application's state, or query them with SQL.
     State(super::state::StateArgs),
+    /// Count the records in an application's dead-letter table by reason, and show the latest.
+    DeadLetters(super::dead_letters::DeadLettersArgs),
     /// List an application's versions and operations.
     History(NameArgs),
     /// Print the code of a version.

@@ -95,6 +95,11 @@ impl SourceFactory for FileSystem {
         crate::check_skipped_record(options, position)
     }
 
+    /// A monitored directory need not exist.
+    fn select_written_rows(&self, options: &mut Options) {
+        options.insert("source.monitor-interval".to_owned(), "1 s".to_owned());
+    }
+
     fn replayable(&self, _: &v1::Source) -> Replayable {
         Replayable::Exactly
     }

@@ -11,7 +11,7 @@ use weir_common::metric_names::DECODE_ERRORS;
 use weir_connectors_api::SourceContext;
 use weir_connectors_api::columns::partition_place;
 use weir_connectors_api::skipped_records::SkippedRecords;
-use weir_connectors_formats::container::Container;
+use weir_connectors_formats::container::{Container, InvalidRow};
 use weir_connectors_formats::{DecodeProblems, Decoded, Decoder, Layout, Skipping};
 use weir_connectors_support::io_thread::{Closed, Outlet};
 use weir_connectors_support::portions::{Letters, Portions};
@@ -472,15 +472,21 @@ impl Pass<'_> {
         let is_closed = || self.outlet.is_closed();
         let file = self.files.container(&self.source.file.path, &is_closed)?;
         let rows = container.open(file, self.table.layout.physical(), offset);
-        for columns in rows.map_err(refused)? {
-            let columns = columns.map_err(refused)?;
-            let left = usize::try_from(offsets.end - offset).unwrap_or(usize::MAX);
-            let columns = columns.slice(0, columns.num_rows().min(left));
+        for rows in rows.map_err(refused)? {
+            let mut rows = rows.map_err(refused)?;
+            rows.truncate(usize::try_from(offsets.end - offset).unwrap_or(usize::MAX));
             let first_end = offset + 1;
-            offset += columns.num_rows() as u64;
-            let (decoded, url) = (Decoded::inserts(columns), &self.source.url);
+            offset += rows.count() as u64;
+            if let Some(InvalidRow { index, reason, .. }) = rows.invalid.first()
+                && !self.table.skipping.skips_undecodable()
+            {
+                let (row, advice) = (first_end + *index as u64, self.table.skipping.advice());
+                return Err(refused(format!("{reason} (row {row}){advice}")).into());
+            }
+            let (decoded, url) = (rows.decoded(), &self.source.url);
             let position = |row: usize| format!("file {url}, row {}", first_end + row as u64);
-            let letters = self.table.problems.report(&decoded, |_| None, position);
+            let record = |row: usize| Some(&rows.invalid_row(row)?.record[..]);
+            let letters = self.table.problems.report(&decoded, record, position);
             self.emit(decoded, letters, (first_end..=offset).collect())?;
             if offset == offsets.end {
                 break;

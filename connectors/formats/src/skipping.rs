@@ -104,6 +104,20 @@ impl Skipping {
         Ok(decoded)
     }
 
+    /// What the error of a record says about the dead-letter table, after a full stop. May be empty.
+    pub fn advice(self) -> &'static str {
+        match (self.kind, self.has_dead_letter_table) {
+            (RecordKind::Insert, false) => {
+                ". To set such records aside in an INSERT, SET 'table.exec.dead-letter-table'"
+            }
+            (RecordKind::Upsert | RecordKind::Change, true) => {
+                ". The dead-letter table does not apply to an updating source, because a lost \
+                 update would make the result wrong"
+            }
+            _ => "",
+        }
+    }
+
     /// Adds the ways past a record to the error that fails the job.
     pub fn with_remedies(
         self,
@@ -112,18 +126,7 @@ impl Skipping {
         split: &str,
         offset: &str,
     ) -> DecodeError {
-        error
-            .reason
-            .push_str(match (self.kind, self.has_dead_letter_table) {
-                (RecordKind::Insert, false) => {
-                    ". To set such records aside in an INSERT, SET 'table.exec.dead-letter-table'"
-                }
-                (RecordKind::Upsert | RecordKind::Change, true) => {
-                    ". The dead-letter table does not apply to an updating source, because a lost \
-                 update would make the result wrong"
-                }
-                _ => "",
-            });
+        error.reason.push_str(self.advice());
         if matches!(self.kind, RecordKind::Insert | RecordKind::Upsert) {
             error
                 .reason

@@ -110,6 +110,18 @@ impl SourceFactory for Kafka {
         options.remove("properties.allow.auto.create.topics");
     }
 
+    fn select_written_rows(&self, options: &mut Options) {
+        options.retain(|key, _| {
+            !key.starts_with("scan.startup.") && !key.starts_with("scan.bounded.")
+        });
+        for (key, value) in [
+            ("scan.startup.mode", "earliest-offset"),
+            ("properties.isolation.level", "read_committed"),
+        ] {
+            options.insert(key.to_owned(), value.to_owned());
+        }
+    }
+
     fn wait(&self, options: &OptionReader<'_>, budget: Duration) -> Result<Duration> {
         fetch_policy::wait(options, budget)
     }

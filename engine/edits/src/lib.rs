@@ -8,6 +8,7 @@
 pub mod backfill;
 mod change;
 mod checkpoint;
+pub mod dead_letters;
 mod definition;
 mod describe;
 mod fate;

@@ -26,6 +26,7 @@ pub mod type_text;
 mod value;
 
 pub use error::{ExprError, Result};
+pub use exec::risks::{Risk, RiskyCall, risky_calls};
 pub use exec::{can_fail, is_volatile};
 pub use filter::filter_rows;
 pub use size::bytes as column_bytes;

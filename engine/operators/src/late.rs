@@ -16,7 +16,11 @@ impl LateRows {
 
     /// For the preserved side of an outer join, which still emits them.
     pub fn padded(info: &OperatorInfo) -> Self {
-        Self(Reporter::with_metric(info, ProblemKind::Padded, LATE_RECORDS))
+        Self(Reporter::with_metric(
+            info,
+            ProblemKind::Padded,
+            LATE_RECORDS,
+        ))
     }
 
     pub fn all(&self, rows: &RecordBatch, event_time_ms: i64) {

@@ -6,6 +6,7 @@ mod java;
 mod operator;
 mod over;
 mod pattern;
+mod uncovered;
 
 use std::fmt::Write as _;
 use std::time::Duration;

@@ -1,5 +1,6 @@
-//! InspectService: the rows, state and stacks of jobs. Only the task managers of a job's profile read its data.
+//! InspectService: the rows, state, stacks and dead letters of jobs. Only the task managers of a job's profile read its data.
 
+mod dead_letters;
 mod sample;
 mod state;
 
@@ -67,6 +68,16 @@ impl InspectService for Inspector {
         let job = active_job(&leader, &caller, &request.application, &request.job_id)?;
         let workers = stacks(&leader, &job).await;
         Ok(Response::new(v1::GetStacksResponse { workers }))
+    }
+
+    async fn read_dead_letters(
+        &self,
+        request: Request<v1::ReadDeadLettersRequest>,
+    ) -> Answer<v1::ReadDeadLettersResponse> {
+        let (caller, request) = (Principal::of(&request)?, request.into_inner());
+        let leader = current(&self.leader).await?;
+        let letters = dead_letters::read(&leader, &caller, &request).await?;
+        Ok(Response::new(letters))
     }
 }
 

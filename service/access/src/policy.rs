@@ -121,9 +121,10 @@ pub fn rule(path: &str) -> Option<Rule> {
             | "BrowseCatalog" => (Viewer, Wait, Filtered),
             _ => return None,
         },
-        ("weir.v1.InspectService", "SampleRows" | "GetStateTables" | "GetStacks") => {
-            (Operator, Inspect, Application)
-        }
+        (
+            "weir.v1.InspectService",
+            "SampleRows" | "GetStateTables" | "GetStacks" | "ReadDeadLetters",
+        ) => (Operator, Inspect, Application),
         ("weir.v1.CatalogService", "GetCatalog") => (Viewer, Read, Filtered),
         ("weir.v1.CatalogService", "UpdateCatalog") => (Operator, Change, Cluster),
         (

@@ -155,6 +155,10 @@ fn decode(method: &str, body: &[u8]) -> Result<Target, Status> {
             let request: v1::GetStateTablesRequest = parse(message)?;
             Target::snapshot(request.application, &request.snapshot)
         }
+        "ReadDeadLetters" => {
+            let request: v1::ReadDeadLettersRequest = parse(message)?;
+            Target::application_or_job(request.application, "")
+        }
         "InspectJava" => java_subject(parse(message)?),
         "UpdateCatalog" => catalog_entries(&parse(message)?),
         _ => application(method, message)?,

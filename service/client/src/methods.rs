@@ -34,7 +34,7 @@ impl Method {
             // These may start a task manager, download a runtime library and run a program's main().
             "DeployApplication" | "RescaleApplication" | "InspectJava" => 1800,
             // These may start a task manager.
-            "InferTable" | "TestScript" => 600,
+            "InferTable" | "TestScript" | "ReadDeadLetters" => 600,
             // These wait for a savepoint.
             "TriggerSavepoint" | "StopJob" | "RescaleJob" => 600,
             "RecoverApplications" => 600,

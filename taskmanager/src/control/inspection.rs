@@ -1,6 +1,7 @@
 //! `PlanProgram`: calls a program's `main()`, inspects functions and jars, or runs tests, in a short-lived worker.
 
 mod connections;
+mod dead_letters;
 mod inference;
 mod sampling;
 
@@ -66,7 +67,7 @@ pub async fn plan(
             "this is cluster '{own}'"
         )));
     }
-    // These two run no user code, and a worker has no secrets.
+    // These three run no user code, and a worker has no secrets.
     if !request.tables.is_empty() {
         return Ok(v1::PlanProgramResponse {
             connections: connections::check(resources, request.tables).await,
@@ -76,6 +77,12 @@ pub async fn plan(
     if let Some(infer) = request.infer {
         return Ok(v1::PlanProgramResponse {
             inferred: Some(inference::infer(resources, Arc::clone(config), infer).await?),
+            ..Default::default()
+        });
+    }
+    if let Some(read) = request.dead_letters {
+        return Ok(v1::PlanProgramResponse {
+            dead_letters: Some(dead_letters::read(resources, read).await?),
             ..Default::default()
         });
     }

@@ -31,6 +31,9 @@ fn operators_see_rows_and_state_and_others_are_refused() {
         .app(&["sample", "orders", "--rows=1001"])
         .refuses(&["1000 rows"]);
     assert_eq!(service.app(&["stacks", "orders"]).fine(), "");
+    service
+        .app(&["dead-letters", "orders"])
+        .refuses(&["has no dead-letter table"]);
 
     service.app(&["snapshot", "orders", "first"]).fine();
     let row = service.app_json(&["state", "orders", KEYS, "--snapshot=first"]);
@@ -48,6 +51,7 @@ fn operators_see_rows_and_state_and_others_are_refused() {
         ("sample", "SampleRows"),
         ("state", "GetStateTables"),
         ("stacks", "GetStacks"),
+        ("dead-letters", "ReadDeadLetters"),
     ] {
         run_as(&VIEWER, command).refuses(&["permission denied"]);
         run_as(&LIMITED, command).refuses(&["permission denied"]);

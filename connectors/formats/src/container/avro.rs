@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io::{BufWriter, Write};
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -14,7 +15,7 @@ use weir_dataflow::{Error, Result};
 
 use super::super::avro::{AvroDecoder, AvroOptions, encodable, file_schema};
 use super::blocks::Blocks;
-use super::{Rows, failed};
+use super::{FileRows, Rows, failed, until_error};
 
 /// The options `avro.*` as far as they are about files.
 #[derive(Debug, Clone)]
@@ -41,14 +42,7 @@ impl AvroFiles {
             left: 0,
         };
         reader.skip(skip)?;
-        let mut reader = Some(reader);
-        Ok(Box::new(std::iter::from_fn(move || {
-            let rows = reader.as_mut()?.next_batch().transpose();
-            if !matches!(rows, Some(Ok(_))) {
-                reader = None;
-            }
-            rows
-        })))
+        Ok(until_error(move || reader.next_rows()))
     }
 
     pub(super) fn create(&self, file: File, schema: &SchemaRef) -> Result<Box<Writer>> {
@@ -93,20 +87,21 @@ impl Reader {
             }
         }
         for _ in 0..rows {
-            let mut rest = &self.block[self.position..];
-            self.decoder.skip(&mut rest)?;
-            self.position = self.block.len() - rest.len();
-            self.left -= 1;
+            self.advance()?;
+            self.decoder.clear();
         }
         Ok(())
     }
 
-    fn next_batch(&mut self) -> std::result::Result<Option<RecordBatch>, String> {
-        let mut rows = 0;
-        while rows < BATCH_ROWS {
+    fn next_rows(&mut self) -> std::result::Result<Option<FileRows>, String> {
+        // Record `n` is between the bounds `n` and `n + 1`.
+        let (mut records, mut bounds, mut are_pushed) = (Vec::new(), vec![0], true);
+        while bounds.len() <= BATCH_ROWS {
             if self.left > 0 {
-                self.push()?;
-                rows += 1;
+                let start = self.position;
+                are_pushed &= self.advance()?;
+                records.extend_from_slice(&self.block[start..self.position]);
+                bounds.push(records.len());
                 continue;
             }
             if self.position < self.block.len() {
@@ -117,7 +112,27 @@ impl Reader {
                 None => break,
             }
         }
-        (rows > 0).then(|| self.decoder.flush()).transpose()
+        let count = bounds.len() - 1;
+        if count == 0 {
+            return Ok(None);
+        }
+        if let Ok(valid) = self.decoder.flush()
+            && are_pushed
+        {
+            let invalid = Vec::new();
+            return Ok(Some(FileRows { valid, invalid }));
+        }
+        let record = |index: usize| &records[bounds[index]..bounds[index + 1]];
+        let convert = |range: Range<usize>| {
+            self.decoder.clear();
+            range
+                .map(record)
+                .try_for_each(|mut record| self.decoder.push(&mut record))?;
+            self.decoder.flush()
+        };
+        let rows = FileRows::isolate(count, convert, |index| record(index).to_vec());
+        self.decoder.clear();
+        rows.map(Some)
     }
 
     fn load(&mut self, records: u64) -> std::result::Result<(), String> {
@@ -126,12 +141,16 @@ impl Reader {
         loaded.map_err(|error| error.to_string())
     }
 
-    fn push(&mut self) -> std::result::Result<(), String> {
+    /// Passes one record, and returns whether the decoder has taken it. Fails if its end is unknown.
+    fn advance(&mut self) -> std::result::Result<bool, String> {
         let mut rest = &self.block[self.position..];
-        self.decoder.push(&mut rest)?;
+        let pushed = self.decoder.push(&mut rest);
+        if let Err(error) = &pushed {
+            self.decoder.skip(&mut rest).map_err(|_| error.clone())?;
+        }
         self.position = self.block.len() - rest.len();
         self.left -= 1;
-        Ok(())
+        Ok(pushed.is_ok())
     }
 }
 

@@ -8,8 +8,10 @@ mod dictionaries;
 mod int96;
 mod page_spill;
 mod parquet;
+mod parquet_reader;
 mod parquet_writer;
 mod row_count;
+mod rows;
 mod schema;
 mod sql_timestamp;
 
@@ -22,6 +24,7 @@ use weir_dataflow::{Error, Result};
 pub use self::avro::AvroFiles;
 pub use self::parquet::ParquetFiles;
 pub use self::parquet_writer::ParquetWriter;
+pub use self::rows::{FileRows, InvalidRow};
 pub use self::schema::FileSchema;
 
 /// A format of files.
@@ -31,8 +34,21 @@ pub enum Container {
     Parquet(ParquetFiles),
 }
 
-/// The rows of a file, up to `BATCH_ROWS` at once, in the schema that was asked for. After an error there are no more.
-pub type Rows = Box<dyn Iterator<Item = std::result::Result<RecordBatch, String>>>;
+/// The rows of a file. An error is that of the file, and no rows follow it.
+pub type Rows = Box<dyn Iterator<Item = std::result::Result<FileRows, String>>>;
+
+fn until_error(
+    next: impl FnMut() -> std::result::Result<Option<FileRows>, String> + 'static,
+) -> Rows {
+    let mut next = Some(next);
+    Box::new(std::iter::from_fn(move || {
+        let rows = next.as_mut()?().transpose();
+        if !matches!(rows, Some(Ok(_))) {
+            next = None;
+        }
+        rows
+    }))
+}
 
 impl Container {
     /// Whether the format can hold the columns.

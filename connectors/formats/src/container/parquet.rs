@@ -4,9 +4,7 @@ use std::fs::File;
 use std::sync::Arc;
 
 use arrow::datatypes::{DataType, Field, FieldRef, Fields, Schema, SchemaRef, TimeUnit};
-use chrono::{Local, Utc};
-use parquet::arrow::ProjectionMask;
-use parquet::arrow::arrow_reader::{ArrowReaderMetadata, ParquetRecordBatchReaderBuilder};
+use parquet::arrow::arrow_reader::ArrowReaderMetadata;
 use parquet::arrow::arrow_writer::ArrowWriterOptions;
 use parquet::basic::{BrotliLevel, Compression, GzipLevel, ZstdLevel};
 use parquet::file::properties::{WriterProperties, WriterVersion};
@@ -15,8 +13,9 @@ use weir_connectors_api::OptionReader;
 use weir_dataflow::types::{LogicalField, LogicalType};
 use weir_dataflow::{Error, Result};
 
+use super::parquet_reader::{FlinkZone, Reader, Selection, with_units};
 use super::parquet_writer::ParquetWriter;
-use super::{Rows, int96, row_count, sql_timestamp};
+use super::{Rows, row_count, until_error};
 use crate::conform::{self, Purpose, Rules};
 
 /// A row group is complete when it is that large. Hadoop's default is 128 MB.
@@ -76,31 +75,27 @@ impl ParquetFiles {
             ArrowReaderMetadata::load(&file, Default::default()).and_then(row_count::corrected);
         let metadata = metadata.map_err(|error| error.to_string())?;
         refuse_lzo(&metadata)?;
-        let metadata = if self.rules.is_lossless {
-            int96::in_finest_units(&file, metadata, read)?
-        } else {
-            int96::in_column_units(&file, metadata, read)?
+        let metadata = with_units(&file, metadata, read, self.rules)?;
+        let mut roots = roots(metadata.schema(), read)?;
+        roots.sort_unstable();
+        roots.dedup();
+        let zone = match self.is_utc {
+            Some(false) => Some(FlinkZone::Local),
+            // Flink's default is 'false', and the managed service runs in UTC.
+            None if metadata.parquet_schema().name() == FLINK_SCHEMA => Some(FlinkZone::Utc),
+            _ => None,
         };
-        let schema = metadata.parquet_schema();
-        let mask = ProjectionMask::roots(schema, roots(metadata.schema(), read)?);
-        let is_from_flink = schema.name() == FLINK_SCHEMA;
-        let rows = ParquetRecordBatchReaderBuilder::new_with_metadata(file, metadata)
-            .with_projection(mask)
-            .with_offset(usize::try_from(skip).unwrap_or(usize::MAX))
-            .with_batch_size(self.batch_rows)
-            .build()
-            .map_err(|error| error.to_string())?;
-        let (read, is_utc, rules) = (Arc::clone(read), self.is_utc, self.rules);
-        Ok(Box::new(rows.map(move |batch| {
-            let batch = batch.and_then(|batch| match is_utc {
-                Some(false) => sql_timestamp::decode(&batch, &Local),
-                // Flink's default is 'false', and the managed service runs in UTC.
-                None if is_from_flink => sql_timestamp::decode(&batch, &Utc),
-                _ => Ok(batch),
-            });
-            let batch = batch.map_err(|error| error.to_string())?;
-            conform::batch(&batch, &read, rules).map_err(|it| it.to_string())
-        })))
+        let selection = Selection {
+            file,
+            metadata,
+            roots,
+            read: Arc::clone(read),
+            batch_rows: self.batch_rows,
+            zone,
+            rules: self.rules,
+        };
+        let mut reader = Reader::new(selection, usize::try_from(skip).unwrap_or(usize::MAX))?;
+        Ok(until_error(move || reader.next_rows()))
     }
 
     pub(super) fn create(&self, file: File, schema: &SchemaRef) -> Result<Box<ParquetWriter>> {

@@ -12,7 +12,7 @@ use weir_dataflow::Batch;
 use weir_dataflow::testing::format_rows;
 use weir_dataflow::types::{LogicalField, LogicalType};
 
-use super::Container;
+use super::{Container, FileRows};
 use crate::Format;
 use crate::avro::binary::{put_bytes, put_long};
 
@@ -26,6 +26,12 @@ fn format(pairs: &[(&str, &str)]) -> Result<Format, String> {
 
 fn container(pairs: &[(&str, &str)]) -> Container {
     format(pairs).unwrap().container().unwrap()
+}
+
+fn valid(rows: Result<FileRows, String>) -> Result<RecordBatch, String> {
+    let rows = rows?;
+    let first = rows.invalid.into_iter().next();
+    first.map_or(Ok(rows.valid), |row| Err(row.reason))
 }
 
 fn table() -> SchemaRef {
@@ -87,7 +93,7 @@ fn read(
     let opened = container
         .open(File::open(path).unwrap(), columns, skip)
         .unwrap();
-    let batches: Vec<RecordBatch> = opened.map(Result::unwrap).collect();
+    let batches: Vec<RecordBatch> = opened.map(|rows| valid(rows).unwrap()).collect();
     concat_batches(columns, &batches).unwrap()
 }
 
@@ -174,7 +180,7 @@ fn a_damaged_file_is_an_error_and_not_an_end() {
         ] {
             std::fs::write(&path, damaged).unwrap();
             let opened = container.open(File::open(&path).unwrap(), &table(), 0);
-            let failed = opened.map_or(true, |mut rows| rows.any(|batch| batch.is_err()));
+            let failed = opened.map_or(true, |mut rows| rows.any(|rows| valid(rows).is_err()));
             assert!(
                 failed,
                 "{container:?} with {} of {} bytes",
@@ -295,7 +301,7 @@ fn avro_file(schema: &str, records: i64, block: &[u8]) -> File {
 fn avro_rows(file: File, columns: &[usize]) -> Result<Vec<String>, String> {
     let wanted = Arc::new(table().project(columns).unwrap());
     let batches = container(&[("format", "avro")]).open(file, &wanted, 0)?;
-    let batches: Vec<RecordBatch> = batches.collect::<Result<_, _>>()?;
+    let batches: Vec<RecordBatch> = batches.map(valid).collect::<Result<_, _>>()?;
     Ok(batches.iter().flat_map(shown).collect())
 }
 

@@ -8,6 +8,7 @@ pub(crate) mod case;
 mod fallible;
 pub(crate) mod float;
 mod guard;
+pub(crate) mod risks;
 mod sql_text;
 #[cfg(test)]
 mod tests;

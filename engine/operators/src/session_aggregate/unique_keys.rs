@@ -71,7 +71,9 @@ impl SessionAggregate {
                 Placed::Opened => (own.id, Vec::new()),
                 Placed::In { id, merged } => (id, merged),
             };
-            let merged = merged.into_iter().filter_map(|id| taken.remove(&(slot, id)));
+            let merged = merged
+                .into_iter()
+                .filter_map(|id| taken.remove(&(slot, id)));
             keys.extend(merged.flatten());
             taken.entry((slot, id)).or_default().extend(keys);
         }

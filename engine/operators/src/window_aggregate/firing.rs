@@ -226,7 +226,11 @@ impl Firing {
         let admitted = unique_keys.check(batch.data(), objects_of, |(window, group), row| {
             let table = self.windows.slices().get(&window);
             let mut keys = unique_keys.stored(table, (group, groups.hashes[row]), state)?;
-            keys.extend(waiting.remove(&(window, group.to_vec())).unwrap_or_default());
+            keys.extend(
+                waiting
+                    .remove(&(window, group.to_vec()))
+                    .unwrap_or_default(),
+            );
             Ok(keys)
         })?;
         assigned.retain(|_, rows| {

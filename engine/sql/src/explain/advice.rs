@@ -5,6 +5,7 @@ use weir_proto::v1::operator::Kind;
 use weir_proto::v1::window_aggregate::Phase;
 
 use super::operator::describe;
+use super::uncovered;
 use crate::context::PlanContext;
 use crate::rel::determinism::{self, Finding};
 use crate::rel::operator::{Node, NodeId, PhysicalPlan};
@@ -32,6 +33,7 @@ pub(crate) fn advice(context: &PlanContext<'_>, plan: &PhysicalPlan) -> Vec<Stri
     let findings = findings.filter(Finding::deserves_warning);
     found.extend(findings.map(|finding| finding.advice));
     found.extend(sinks.iter().filter_map(|sink| sink.warning.clone()));
+    found.extend(uncovered::advice(nodes));
     let mut said = std::collections::HashSet::new();
     found.retain(|advice| said.insert(advice.clone()));
     found

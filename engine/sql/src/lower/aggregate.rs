@@ -90,6 +90,8 @@ impl Lowering<'_> {
         let splits = self.settings.two_phase
             && !aggregates.is_empty()
             && !input.updating
+            // The keys of JSON_OBJECTAGG are checked against all rows of the group.
+            && !(self.settings.has_dead_letter_table && aggregates.iter().any(|call| call.function == "ARRAY_AGG"))
             && aggregates
                 .iter()
                 .all(|call| !call.distinct && call.function != agg::PYTHON);

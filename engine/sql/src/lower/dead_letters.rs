@@ -1,6 +1,8 @@
 //! The dead-letter sink. It has no inputs in the plan, so that it affects the identity of no operator.
 
 use weir_proto::v1;
+use weir_proto::v1::aggregate_call::UniqueKeys;
+use weir_proto::v1::expression_node::{self, literal};
 use weir_proto::v1::operator::Kind;
 
 use super::identity::meaning;
@@ -10,6 +12,7 @@ use crate::rel::operator::{Node, dead_letter_sink};
 impl Lowering<'_> {
     /// Comes last, when all other operators are settled.
     pub(super) fn add_dead_letter_sink(&mut self, sink: v1::Sink) {
+        self.mark_unique_keys();
         self.nodes.push(Node {
             schema: Vec::new(),
             name: format!("Sink: {}", sink.table),
@@ -26,17 +29,65 @@ impl Lowering<'_> {
             bounded: true,
         });
     }
+
+    /// Tells each aggregation of append-only input which of its calls the next operator turns into a JSON object.
+    fn mark_unique_keys(&mut self) {
+        let mut marks = Vec::new();
+        for node in &self.nodes {
+            let [input] = &node.inputs[..] else {
+                continue;
+            };
+            if !self.nodes[input.from].reads_updates(&self.nodes) {
+                let objects = node.kind.row_expressions().flat_map(json_objects);
+                marks.extend(objects.map(|object| (input.from, object)));
+            }
+        }
+        for (id, (column, unique_keys)) in marks {
+            let (keys, calls) = match &mut self.nodes[id].kind {
+                Kind::GroupAggregate(spec) => (spec.key_columns.len(), &mut spec.aggregates),
+                Kind::WindowAggregate(spec) => (spec.key_columns.len(), &mut spec.aggregates),
+                _ => continue,
+            };
+            let call = column
+                .checked_sub(keys)
+                .and_then(|index| calls.get_mut(index));
+            // Equal pairs are no duplicates for DISTINCT. If two objects share the pairs, the stricter one decides.
+            if let Some(call) = call.filter(|call| !call.distinct)
+                && call.unique_keys() != UniqueKeys::OfAllRows
+            {
+                call.set_unique_keys(unique_keys);
+            }
+        }
+    }
+}
+
+/// For each JSON_OBJECTAGG in an expression, the input column with its pairs.
+fn json_objects(expr: &v1::Expr) -> impl Iterator<Item = (usize, UniqueKeys)> {
+    use expression_node::Kind::{Call, Column, Literal};
+    let nodes = expr.expression.iter();
+    let triples = nodes.flat_map(|expression| expression.nodes.windows(3));
+    triples.filter_map(|nodes| match [0, 1, 2].map(|index| &nodes[index].kind) {
+        [
+            Some(Column(pairs)),
+            Some(Literal(on_null)),
+            Some(Call(call)),
+        ] if call.function == "__json_objectagg" => {
+            let unique_keys = match &on_null.value {
+                Some(literal::Value::Text(text)) if text == "ABSENT" => UniqueKeys::OfRowsWithValue,
+                _ => UniqueKeys::OfAllRows,
+            };
+            Some((pairs.index as usize, unique_keys))
+        }
+        _ => None,
+    })
 }
 
 /// What a node sends to the table.
 pub(super) fn of(node: &Node, nodes: &[Node]) -> v1::DeadLetters {
-    let reads_updates = match node.kind {
-        _ if dead_letter_sink(nodes).is_none() => return v1::DeadLetters::Unspecified,
-        Kind::Sink(_) if node.inputs.is_empty() => return v1::DeadLetters::Unspecified,
-        Kind::Source(_) => node.updating,
-        _ => node.inputs.iter().any(|input| nodes[input.from].updating),
-    };
-    if reads_updates {
+    let is_table = matches!(node.kind, Kind::Sink(_)) && node.inputs.is_empty();
+    if is_table || dead_letter_sink(nodes).is_none() {
+        v1::DeadLetters::Unspecified
+    } else if node.reads_updates(nodes) {
         v1::DeadLetters::Dropped
     } else {
         v1::DeadLetters::DroppedAndFailed

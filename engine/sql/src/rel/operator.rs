@@ -72,6 +72,23 @@ impl Node {
     pub fn decoded_schema(&self) -> Result<arrow::datatypes::SchemaRef> {
         decode_schema(&self.schema).map_err(|error| SqlError::new(error.to_string()))
     }
+
+    /// Whether it gets updates or deletions, from its inputs or its table.
+    pub fn reads_updates(&self, nodes: &[Self]) -> bool {
+        match self.kind {
+            Kind::Source(_) => self.updating,
+            _ => self.inputs.iter().any(|input| nodes[input.from].updating),
+        }
+    }
+
+    /// Of a group or window aggregation: the number of its keys, and the calls whose results follow them.
+    pub fn aggregation(&self) -> Option<(usize, &[v1::AggregateCall])> {
+        match &self.kind {
+            Kind::GroupAggregate(spec) => Some((spec.key_columns.len(), &spec.aggregates)),
+            Kind::WindowAggregate(spec) => Some((spec.key_columns.len(), &spec.aggregates)),
+            _ => None,
+        }
+    }
 }
 
 /// The dead-letter sink, which is the last node and has no inputs.

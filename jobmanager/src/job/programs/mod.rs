@@ -12,6 +12,8 @@ mod uploads;
 pub use java::{Java, Requester, java_resolver};
 pub use logs::PlanningLogs;
 pub use object::{Object, planning_error};
-pub use planning::{Planner, check_connections, compare, infer_table, inspect, plan, run_tests};
+pub use planning::{
+    Planner, check_connections, compare, infer_table, inspect, plan, read_dead_letters, run_tests,
+};
 pub use results::Results;
 pub use uploads::{Uploads, delete_expired};

@@ -96,6 +96,18 @@ pub async fn infer_table(
     Ok(response.inferred.unwrap_or_default())
 }
 
+pub async fn read_dead_letters(
+    planner: Planner<'_>,
+    read: v1::DeadLetterRead,
+) -> Result<v1::ReadDeadLettersResponse, Problem> {
+    let request = v1::PlanProgramRequest {
+        dead_letters: Some(read),
+        ..Default::default()
+    };
+    let response = send(planner, "read dead letters", request).await?;
+    Ok(response.dead_letters.unwrap_or_default())
+}
+
 pub async fn run_tests(
     planner: Planner<'_>,
     tests: v1::PlannedTests,

@@ -15,6 +15,7 @@ import { NoSuchApplication, Notices } from "./Notices";
 import { useApplication } from "./queries";
 import { ApplicationStatusBadge, HealthBadge } from "./status";
 import { AutoscalingTab } from "./tabs/AutoscalingTab";
+import { DeadLettersTab } from "./tabs/DeadLettersTab";
 import { LogsTab } from "./tabs/LogsTab";
 import { OperationsTab } from "./tabs/OperationsTab";
 import { OverviewTab } from "./tabs/OverviewTab";
@@ -73,6 +74,7 @@ function Content({ application, detail, onAction }: ContentProps) {
     { value: "operations", label: "Operations", content: <OperationsTab name={name} now={detail.nowMs} /> },
     { value: "snapshots", label: "Snapshots", content: <SnapshotsTab name={name} onAction={onAction} /> },
     { value: "state", label: "State", content: <StateTab name={name} /> },
+    { value: "dead-letters", label: "Dead letters", content: <DeadLettersTab name={name} /> },
     { value: "logs", label: "Logs", content: <LogsTab application={application} /> },
   ];
   return (

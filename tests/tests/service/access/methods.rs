@@ -76,7 +76,7 @@ const EXPECTED: &[(&str, &str, &str)] = &[
     ),
     (
         "InspectService",
-        "SampleRows GetStateTables GetStacks",
+        "SampleRows GetStateTables GetStacks ReadDeadLetters",
         "oa",
     ),
     ("ProgramService", "UploadArtifact", "oal"),

@@ -18,7 +18,9 @@ pub fn cause(problem: &v1::RowProblem) -> String {
     let what = match problem.kind() {
         Kind::Late => removed("dropped", "late row"),
         Kind::Padded if problem.dead_lettered => {
-            format!("emitted {count} late row{s} with NULLs, and sent a copy to the dead-letter table")
+            format!(
+                "emitted {count} late row{s} with NULLs, and sent a copy to the dead-letter table"
+            )
         }
         Kind::Padded => format!("emitted {count} late row{s} with NULLs"),
         Kind::Skipped => removed("skipped", "undecodable record"),
@@ -46,7 +48,9 @@ pub fn next_step(problem: &v1::RowProblem) -> String {
     if is_dropped && !problem.dead_lettered {
         steps.push("to keep such rows, set `table.exec.dead-letter-table`".to_owned());
     }
-    if problem.severity() == Severity::Serious && (is_dropped || matches!(problem.kind(), Kind::Nulled | Kind::Padded)) {
+    if problem.severity() == Severity::Serious
+        && (is_dropped || matches!(problem.kind(), Kind::Nulled | Kind::Padded))
+    {
         steps.push(format!("if this is expected, raise `{TOLERATED_SHARE}`"));
     }
     steps.join("; ")
@@ -59,7 +63,9 @@ fn remedy(problem: &v1::RowProblem) -> &'static str {
              `scan.watermark.max-future` on the source table, then run `weir app \
              reset-event-time NAME` or start from a snapshot taken before that row"
         }
-        Kind::Late | Kind::Padded => "check the rows' timestamps, or increase the delay in the WATERMARK clause",
+        Kind::Late | Kind::Padded => {
+            "check the rows' timestamps, or increase the delay in the WATERMARK clause"
+        }
         Kind::Skipped => "correct the producer, or the table's format options",
         Kind::Rejected => "correct or filter these rows in the query",
         Kind::Failed => "handle these values in the query, for example with TRY_CAST or CASE",

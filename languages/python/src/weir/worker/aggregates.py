@@ -102,26 +102,63 @@ class IncrementalAggregate(_Aggregate):
         return list(planned[0].children[1:])
 
     def results(self, batch: pa.RecordBatch, failures: Failures) -> list[pa.Array]:
-        """The accumulator and the value after each row that emits. The batch starts with each row's group, its sign, and whether it emits."""
+        """The accumulator and the value after each row that emits. The batch starts with each row's group, its sign, and whether it emits.
+
+        After a failure the results are void, because the task manager sends the batch again without the failed rows.
+        """
+        void = [pa.nulls(batch.num_rows, pa.binary()), pa.nulls(batch.num_rows, arrow_type(self._result))]
+        if failures:
+            return void
         with blame(self.name):
-            groups, signs, emits = batch.columns[:3]
-            argument = batch.column(self._columns[0])
-            counted = argument.drop_null()
-            rows = iter(self.rows(counted.flatten()[1:], len(counted)))
-            steps = zip(numbers(groups), numbers(signs), _flags(emits), _flags(argument.is_valid()), batch.column(self._stored).to_pylist(), strict=True)
             accumulators: dict[int, Any] = {}
             add, pickles, values = self.function.target.accumulate, [], []
-            for group, sign, is_emitted, is_counted, stored in steps:
+            for group, sign, is_emitted, arguments, stored in self._steps(batch):
                 if stored is not None:
-                    accumulators[group] = self._codec.loads(stored) if stored else self._create()
-                arguments = next(rows) if is_counted else ()
-                if is_counted and sign:
-                    (add if sign > 0 else self._retract)(accumulators[group], *arguments)
+                    accumulators[group] = self._load(stored)
+                if arguments is not None and sign:
+                    try:
+                        (add if sign > 0 else self._retract)(accumulators[group], *arguments)
+                    except Exception as error:
+                        self.raised(error)
+                        self._find_failures(batch, failures)
+                        # It has not raised again, so no row is to blame.
+                        if not failures:
+                            raise
+                        return void
                 if is_emitted:
                     values.append(self._value(accumulators[group]))
                     pickles.append(self._codec.dumps(accumulators[group]))
                 self.progress.steps += 1
+            emits = batch.column(2)
             return [scatter(pa.array(pickles, pa.binary()), emits), self.column(values, emits)]
+
+    def _steps(self, batch: pa.RecordBatch) -> Iterator[tuple[int, int, int, tuple[Any, ...] | None, bytes | None]]:
+        """For each row: its group, its sign, whether it emits, its arguments if it counts, and the accumulator to start from."""
+        groups, signs, emits = batch.columns[:3]
+        argument = batch.column(self._columns[0])
+        counted = argument.drop_null()
+        rows = iter(self.rows(counted.flatten()[1:], len(counted)))
+        arguments = (next(rows) if is_counted else None for is_counted in _flags(argument.is_valid()))
+        return zip(numbers(groups), numbers(signs), _flags(emits), arguments, batch.column(self._stored).to_pylist(), strict=True)
+
+    def _load(self, stored: bytes) -> Any:
+        return self._codec.loads(stored) if stored else self._create()
+
+    def _find_failures(self, batch: pa.RecordBatch, failures: Failures) -> None:
+        """Adds each row to a copy of its accumulator, which a row that raises may leave half changed. All rows are insertions."""
+        pickles: dict[int, bytes] = {}
+        for row, (group, _, _, arguments, stored) in enumerate(self._steps(batch)):
+            if stored is not None:
+                pickles[group] = stored
+            if arguments is not None:
+                accumulator = self._load(pickles[group])
+                try:
+                    self.function.target.accumulate(accumulator, *arguments)
+                except Exception as error:
+                    failures[row] = self.raised(error)
+                else:
+                    pickles[group] = self._codec.dumps(accumulator)
+            self.progress.steps += 1
 
 
 def _flags(column: pa.Array) -> list[int]:
