@@ -1,9 +1,9 @@
 //! Dead letters, and records that are skipped by command.
 
 use arrow::datatypes::DataType;
-use weir_connectors_api::testing::{source, source_context};
+use weir_connectors_api::testing::{sink, sink_context, source, source_context};
 use weir_dataflow::row_problems::RowProblems;
-use weir_dataflow::testing::{format_rows, schema};
+use weir_dataflow::testing::{batch, format_rows, schema};
 use weir_dataflow::{Result, SourceEvent};
 use weir_proto::v1;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -40,11 +40,15 @@ fn read(content: &[u8], skipped: &[usize], problems: &RowProblems, seed: u64) ->
         ],
     );
     spec.skipped_records = skipped.iter().copied().map(at).collect();
+    read_source(&spec, problems, seed)
+}
+
+fn read_source(spec: &v1::Source, problems: &RowProblems, seed: u64) -> Result<Output> {
     let (mut output, mut state) = (Output::default(), Vec::new());
     loop {
         let mut context = source_context(schema(&[("a", DataType::Int32)]), 0, 1, &state);
         context.info.row_problems = problems.clone();
-        let mut reader = CONNECTORS.open_source(&spec, context)?;
+        let mut reader = CONNECTORS.open_source(spec, context)?;
         loop {
             let before = output.rows.len() + output.letters.len();
             let random = xxh3_64_with_seed(&before.to_le_bytes(), seed) as usize;
@@ -132,5 +136,49 @@ fn containers_and_changelogs_cannot_skip_a_record() {
     check("csv").unwrap();
     for format in ["avro", "parquet", "canal-json"] {
         assert!(check(format).unwrap_err().to_string().contains(format));
+    }
+}
+
+#[test]
+fn each_row_of_a_container_is_a_row_or_a_letter_once_across_restores() {
+    let texts = schema(&[("a", DataType::Utf8)]);
+    let is_bad = |number: &u8| number % 7 < 2 || *number == 29;
+    let value = |number: u8| format!("{}{number}", if is_bad(&number) { "x" } else { "" });
+    let rows = batch(&texts, &Vec::from_iter((0..30).map(value)).join("\n")).unwrap();
+    for format in ["avro", "parquet"] {
+        let directory = tempfile::tempdir().unwrap();
+        let options = [
+            ("path", directory.path().to_str().unwrap()),
+            ("format", format),
+        ];
+        let context = sink_context(texts.clone(), 0, 1);
+        let mut writer = CONNECTORS
+            .open_sink(&sink("filesystem", &options), context)
+            .unwrap();
+        writer.write(&rows).unwrap();
+        let prepared = writer.prepare(1).unwrap()().unwrap();
+        writer.committer().unwrap().commit(&prepared).unwrap();
+
+        let spec = source("filesystem", &options);
+        let error = read_source(&spec, &RowProblems::default(), 0)
+            .unwrap_err()
+            .to_string();
+        assert!(
+            error.contains("(row 1). To set such records aside"),
+            "{error}"
+        );
+        for seed in 0..5 {
+            let output = read_source(&spec, &with_table(), seed).unwrap();
+            let good = (0..30).filter(|number| !is_bad(number));
+            assert_eq!(
+                output.rows,
+                Vec::from_iter(good.map(|number| format!("+I {number}")))
+            );
+            let bad = Vec::from_iter((0..30).filter(is_bad).map(value));
+            assert_eq!(output.letters.len(), bad.len());
+            for (letter, value) in output.letters.iter().zip(bad) {
+                assert!(letter.contains(&value), "{letter}");
+            }
+        }
     }
 }

@@ -205,3 +205,6 @@ pub fn check_disjoint(left: &ObjectKeys, right: &ObjectKeys) -> std::result::Res
         None => Ok(()),
     }
 }
+
+#[cfg(test)]
+mod tests;

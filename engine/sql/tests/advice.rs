@@ -200,3 +200,83 @@ fn a_column_with_the_name_of_another_one_is_told() {
         );
     }
 }
+
+/// The warnings about the dead-letter table for a query with one column.
+fn uncovered(query: &str) -> Vec<String> {
+    let mut found = warnings(&format!(
+        "CREATE TABLE letters (reason STRING) WITH ('connector' = 'print');
+         CREATE TABLE results (v STRING) WITH ('connector' = 'print');
+         SET 'table.exec.dead-letter-table' = 'letters';
+         INSERT INTO results SELECT CAST(v AS STRING) FROM ({query}) AS t (v)"
+    ));
+    found.retain(|warning| warning.contains("dead-letter"));
+    found
+}
+
+#[test]
+fn an_expression_that_can_fail_on_updates_is_named_with_its_remedy() {
+    for (query, expression, remedy) in [
+        (
+            "SELECT CAST(page AS INT) FROM changes",
+            "CAST(page AS INT)",
+            "TRY_CAST",
+        ),
+        (
+            "SELECT id FROM changes WHERE 10 / id > 1",
+            "10 / id",
+            "NULLIF",
+        ),
+        (
+            "SELECT CAST(MAX(page) AS INT) FROM clicks GROUP BY id",
+            "AS INT)",
+            "TRY_CAST",
+        ),
+        (
+            "SELECT COUNT(*) / SUM(id) FROM clicks GROUP BY page",
+            " / ",
+            "NULLIF",
+        ),
+        (
+            "SELECT JSON_OBJECTAGG(KEY page VALUE id) FROM changes",
+            "JSON_OBJECTAGG in",
+            "unique",
+        ),
+        (
+            "SELECT JSON_VALUE(page, '$.a' ERROR ON ERROR) FROM changes",
+            "JSON_VALUE(page",
+            "ERROR clause",
+        ),
+        (
+            "SELECT ELEMENT(SPLIT(page, ',')) FROM changes",
+            "ELEMENT(",
+            "CASE",
+        ),
+        (
+            "SELECT a.id FROM changes a JOIN clicks b ON a.id = b.id AND CAST(a.page AS INT) > b.id",
+            "in the join condition",
+            "TRY_CAST",
+        ),
+    ] {
+        let found = uncovered(query);
+        assert!(
+            matches!(&found[..], [warning] if warning.contains(expression) && warning.contains(remedy)),
+            "{query}: {found:?}"
+        );
+    }
+}
+
+#[test]
+fn expressions_that_are_covered_or_cannot_fail_are_not_named() {
+    for query in [
+        "SELECT SUM(CAST(page AS INT)) FROM clicks GROUP BY id",
+        "SELECT JSON_OBJECTAGG(KEY page VALUE ts) FROM clicks GROUP BY id",
+        "SELECT SUM(id) / COUNT(*) + STDDEV_POP(id) + VAR_SAMP(id) + AVG(id) FROM changes GROUP BY page",
+        "SELECT TRY_CAST(page AS INT) + id / 2 + 10 / NULLIF(id, 0) FROM changes",
+        "SELECT CASE WHEN id > 0 THEN 10.0 / id END FROM changes",
+        "SELECT 10 / id FROM changes WHERE id <> 0",
+        "SELECT JSON_OBJECT('a' VALUE LPAD(page, 9, '0')) || JSON_VALUE(page, '$.a') FROM changes",
+        "SELECT CAST(ARRAY[id] AS ARRAY<BIGINT>) FROM changes",
+    ] {
+        assert_eq!(uncovered(query), [""; 0], "{query}");
+    }
+}

@@ -5,6 +5,7 @@ mod autoscaling;
 mod backfill;
 pub mod backups;
 mod catalog;
+mod dead_letters;
 mod deployment_checks;
 mod disaster;
 mod drained_stop;

@@ -12,11 +12,17 @@ const RECORDS: &str = r#"{"id":1,"s":"1","ts":"2020-01-01 00:00:01"}
 
 /// Returns the kind and the record of each letter.
 fn run(columns: &str, query: &str) -> (Said, Value) {
+    run_on(RECORDS, columns, query)
+}
+
+fn run_on(records: &str, columns: &str, query: &str) -> (Said, Value) {
     let directory = tempfile::tempdir().unwrap();
     let script = format!(
         "CREATE TABLE t (id INT, s STRING, ts TIMESTAMP(3), WATERMARK FOR ts AS ts)
            WITH ('connector' = 'filesystem', 'path' = 'in.json', 'format' = 'json');
          CREATE TABLE timed (s STRING, ts AS TO_TIMESTAMP_LTZ(CAST(s AS BIGINT), 3), WATERMARK FOR ts AS ts)
+           WITH ('connector' = 'filesystem', 'path' = 'in.json', 'format' = 'json');
+         CREATE TABLE side (id INT, s STRING, n AS CAST(s AS INT))
            WITH ('connector' = 'filesystem', 'path' = 'in.json', 'format' = 'json');
          CREATE TABLE letters {columns} WITH ('connector' = 'filesystem', 'path' = 'letters', 'format' = 'json');
          CREATE TABLE o (n BIGINT NOT NULL) WITH ('connector' = 'print');
@@ -24,7 +30,7 @@ fn run(columns: &str, query: &str) -> (Said, Value) {
          SET 'table.exec.dead-letter-table' = 'letters';
          INSERT INTO o {query};"
     );
-    std::fs::write(directory.path().join("in.json"), RECORDS).unwrap();
+    std::fs::write(directory.path().join("in.json"), records).unwrap();
     std::fs::write(directory.path().join("job.sql"), script).unwrap();
     let result = said(
         weir()
@@ -103,10 +109,92 @@ fn one_bad_row_leaves_the_others_alone() {
     }
 }
 
+/// Runs a query on rows with these values of `s`, and returns its output and the records of its letters.
+fn failures(values: &[&str], query: &str) -> (String, Vec<Value>) {
+    let record = |(value, id): (&&str, i32)| {
+        format!(
+            "{}\n",
+            json!({"id": id, "s": value, "ts": format!("2020-01-01 00:00:0{id}")})
+        )
+    };
+    let records: String = values.iter().zip(1..).map(record).collect();
+    let (result, letters) = run_on(&records, LETTERS, query);
+    let letters = letters.as_array().unwrap().iter().map(|letter| {
+        assert_eq!(letter[0], "FAILED", "{query}");
+        letter[1].clone()
+    });
+    (
+        Vec::from_iter(result.fine().lines()).join(" "),
+        letters.collect(),
+    )
+}
+
+#[test]
+fn a_pattern_goes_on_after_a_failed_expression() {
+    let query = |measure: &str, define: &str| {
+        format!(
+            "SELECT n FROM t MATCH_RECOGNIZE (ORDER BY ts MEASURES {measure} AS n PATTERN (A B) DEFINE {define})"
+        )
+    };
+    let ids = "A.id * 10 + B.id";
+    // The rows around the failed one are adjacent.
+    for define in ["B AS CAST(B.s AS INT) > 0", "B AS CAST(B.s AS INT) >= A.id"] {
+        let (rows, letters) = failures(&["1", "x", "3", "y", "5"], &query(ids, define));
+        assert_eq!(rows, "+I[13] +I[45]", "{define}");
+        assert_eq!(
+            letters,
+            [json!({"id": 2, "s": "x", "ts": "2020-01-01T00:00:02"})]
+        );
+    }
+    // The value of an earlier row ends its partial match, and costs no later row.
+    let (rows, letters) = failures(
+        &["x", "2", "3"],
+        &query(ids, "B AS B.id > CAST(A.s AS INT)"),
+    );
+    assert_eq!((rows.as_str(), letters.len()), ("+I[23]", 1));
+    assert!(letters[0].to_string().contains(r#""x""#), "{letters:?}");
+
+    let (rows, letters) = failures(
+        &["x", "2", "3", "4"],
+        &query("CAST(A.s AS INT)", "B AS B.id > 0"),
+    );
+    assert_eq!((rows.as_str(), letters.len()), ("+I[3]", 1));
+    assert!(letters[0].to_string().contains(r#""x""#), "{letters:?}");
+}
+
+#[test]
+fn no_aggregate_counts_a_row_with_a_duplicate_key() {
+    let select = "SELECT SUM(id) * 100 + CHAR_LENGTH(JSON_OBJECTAGG(KEY s VALUE id))";
+    let window =
+        "TUMBLE(TABLE t, DESCRIPTOR(ts), INTERVAL '1' DAY) GROUP BY window_start, window_end";
+    for from in ["t", window] {
+        let (rows, letters) = failures(&["a", "a", "b"], &format!("{select} FROM {from}"));
+        // The object is {"a":1,"b":3}.
+        assert!(rows.ends_with("[413]"), "{rows}");
+        assert_eq!((letters.len(), &letters[0]["id"]), (1, &json!(2)));
+    }
+    let absent =
+        "SELECT CHAR_LENGTH(JSON_OBJECTAGG(KEY s VALUE NULLIF(id, 1) ABSENT ON NULL)) FROM t";
+    let (rows, letters) = failures(&["a", "a"], absent);
+    assert!(rows.ends_with("[7]") && letters.is_empty(), "{rows}");
+}
+
+#[test]
+fn a_failed_column_of_a_lookup_table_is_a_letter_of_each_row_that_asks() {
+    let query = "SELECT side.n FROM (SELECT id, MOD(id, 2) + 1 AS k, PROCTIME() AS p FROM t) a
+        JOIN side FOR SYSTEM_TIME AS OF a.p ON a.k = side.id AND a.id < side.n";
+    let (rows, letters) = failures(&["7", "x", "3"], query);
+    assert_eq!(rows, "+I[7]");
+    let askers = letters
+        .iter()
+        .map(|letter| json!([letter["id"], letter["s"]]));
+    assert_eq!(Vec::from_iter(askers), [json!([1, "x"]), json!([3, "x"])]);
+}
+
 #[test]
 fn an_error_on_updating_input_fails_the_job() {
     let (result, letters) = run(LETTERS, "SELECT CAST(MAX(s) AS INT) FROM t GROUP BY id");
-    result.refuses(&["n/a", "input has updates"]);
+    result.refuses(&["n/a", "input has updates", "TRY_CAST"]);
     assert_eq!(letters, json!([]));
 }
 

@@ -2,9 +2,9 @@ use std::fs::File;
 use std::io::{Seek, Write};
 use std::sync::Arc;
 
-use arrow::array::RecordBatch;
+use arrow::array::{ArrayRef, ListArray, RecordBatch, StringArray};
 use arrow::compute::concat_batches;
-use arrow::datatypes::{DataType, Field, Schema, SchemaRef, TimeUnit};
+use arrow::datatypes::{DataType, Field, Int32Type, Schema, SchemaRef, TimeUnit};
 use parquet::arrow::arrow_reader::ArrowReaderMetadata;
 use weir_connectors_api::OptionReader;
 use weir_connectors_api::testing::options;
@@ -352,7 +352,11 @@ fn parquet_options_select_the_unit_and_the_batch_size() {
     let metadata = ArrowReaderMetadata::load(&open(), Default::default()).unwrap();
     let stored = metadata.schema().field_with_name("ts").unwrap().data_type();
     assert_eq!(*stored, DataType::Timestamp(TimeUnit::Microsecond, None));
-    let batches: Vec<_> = files.open(open(), &table(), 0).unwrap().collect();
+    let batches: Vec<_> = files
+        .open(open(), &table(), 0)
+        .unwrap()
+        .map(valid)
+        .collect();
     assert_eq!(batches, [Ok(rows(0..2)), Ok(rows(2..3))]);
 }
 
@@ -378,4 +382,64 @@ fn only_parquet_files_from_flink_have_julian_dates_by_default() {
         writer.close().unwrap();
         assert_eq!(shown(&read(files, &path, &rows.schema(), 0)), [expected]);
     }
+}
+
+/// The valid rows, and the index and reason of the others.
+fn separated(rows: super::Rows) -> (Vec<String>, Vec<(usize, String)>) {
+    let (mut valid, mut invalid, mut offset) = (Vec::new(), Vec::new(), 0);
+    for rows in rows.map(Result::unwrap) {
+        valid.extend(shown(&rows.valid));
+        invalid.extend(
+            rows.invalid
+                .iter()
+                .map(|row| (offset + row.index, row.reason.clone())),
+        );
+        offset += rows.count();
+    }
+    (valid, invalid)
+}
+
+#[test]
+fn the_avro_records_around_a_bad_one_are_read() {
+    let schema = r#"{"type": "record", "name": "r", "fields": [
+        {"name": "id", "type": ["long", {"type": "array", "items": "long"}]}, {"name": "name", "type": "string"}]}"#;
+    // The second has an array, and the third a string that is not UTF-8.
+    let block = b"\x00\x02\x02a\x02\x02\x04\x00\x02b\x00\x06\x02\xff\x00\x08\x02d";
+    let wanted = Arc::new(table().project(&[0, 2]).unwrap());
+    let avro = container(&[("format", "avro")]);
+    let read = |skip| {
+        separated(
+            avro.open(avro_file(schema, 4, block), &wanted, skip)
+                .unwrap(),
+        )
+    };
+    let (valid, invalid) = read(0);
+    assert_eq!(valid, ["+I 1 a", "+I 4 d"]);
+    assert_eq!(Vec::from_iter(invalid.iter().map(|row| row.0)), [1, 2]);
+    assert_eq!(read(3), (vec!["+I 4 d".to_owned()], Vec::new()));
+}
+
+#[test]
+fn the_parquet_rows_around_a_bad_one_are_read() {
+    let lists = [7, 70_000, 8, 9, 10].map(|element| Some([Some(element)]));
+    let lists = ListArray::from_iter_primitive::<Int32Type, _, _>(lists);
+    let names = StringArray::from(vec!["a", "b", "c", "~~~~", "e"]);
+    let columns: [(_, ArrayRef); 2] = [("name", Arc::new(names)), ("list", Arc::new(lists))];
+    let rows = RecordBatch::try_from_iter(columns).unwrap();
+    let mut writer = parquet::arrow::ArrowWriter::try_new(Vec::new(), rows.schema(), None).unwrap();
+    writer.write(&rows).unwrap();
+    let mut bytes = writer.into_inner().unwrap();
+    let name = bytes.windows(4).position(|text| text == b"~~~~").unwrap();
+    bytes[name] = 0xff;
+    let mut file = tempfile::tempfile().unwrap();
+    file.write_all(&bytes).unwrap();
+
+    let parquet = container(&[("format", "parquet"), ("parquet.batch-size", "3")]);
+    let wanted = Arc::new(table().project(&[2, 7]).unwrap());
+    let (valid, invalid) = separated(parquet.open(file, &wanted, 0).unwrap());
+    assert_eq!(valid, ["+I a [7]", "+I c [8]", "+I e [10]"]);
+    assert!(
+        matches!(&invalid[..], [(1, number), (3, name)] if number.contains("'list'") && name.contains("UTF-8")),
+        "{invalid:?}"
+    );
 }

@@ -1,3 +1,5 @@
+use weir_dataflow::row_problems::ProblemKind;
+use weir_dataflow::testing::Harness;
 use weir_proto::v1::operator::Kind;
 
 use super::*;
@@ -174,4 +176,18 @@ fn a_row_whose_range_has_expired_is_reported() {
     harness.end().unwrap();
     let late = &problems.list()[0];
     assert_eq!((late.count, late.event_time_ms), (1, Some(20_000)));
+}
+
+#[test]
+fn only_a_late_row_that_is_not_emitted_counts_as_dropped() {
+    let fixture = fixture(JoinKind::Left, -1, 1, MEMORY);
+    let context = fixture.context(0, 1);
+    let problems = context.info.row_problems.clone();
+    let mut harness = Harness::open_with(fixture.operator(), context).unwrap();
+    harness.watermark(30_000).unwrap();
+    harness.push(0, rows("1 a 10; 1 b 10")).unwrap();
+    harness.push(1, rows("1 x 10")).unwrap();
+    assert_eq!(harness.rows().unwrap().len(), 2);
+    let counts = Vec::from_iter(problems.list().iter().map(|late| (late.kind(), late.count)));
+    assert_eq!(counts, [(ProblemKind::Late, 1), (ProblemKind::Padded, 2)]);
 }

@@ -1,3 +1,5 @@
+use weir_dataflow::row_problems::ProblemKind;
+use weir_dataflow::testing::Harness;
 use weir_proto::v1::operator::Kind;
 
 use super::*;
@@ -126,8 +128,7 @@ fn a_late_row_before_all_kept_versions_is_reported() {
     let fixture = fixture(JoinKind::Inner, false, MEMORY);
     let context = fixture.context(0, 1);
     let problems = context.info.row_problems.clone();
-    let mut harness =
-        weir_dataflow::testing::Harness::open_with(fixture.operator(), context).unwrap();
+    let mut harness = Harness::open_with(fixture.operator(), context).unwrap();
     harness.push(1, rows("1 x 15; 2 y 40")).unwrap();
     harness.watermark(20_000).unwrap();
     harness
@@ -136,4 +137,30 @@ fn a_late_row_before_all_kept_versions_is_reported() {
     harness.end().unwrap();
     let late = &problems.list()[0];
     assert_eq!((late.count, late.event_time_ms), (1, Some(20_000)));
+}
+
+#[test]
+fn rows_behind_a_watermark_that_never_advances_are_emitted_and_counted() {
+    for (kind, problem, emitted) in [
+        (JoinKind::Inner, ProblemKind::Late, 1),
+        (JoinKind::Left, ProblemKind::Padded, 2),
+    ] {
+        let fixture = fixture(kind, false, 0);
+        let context = fixture.context(0, 1);
+        let problems = context.info.row_problems.clone();
+        let mut harness = Harness::open_with(fixture.operator(), context).unwrap();
+        harness.push(1, rows("1 x 5; 2 y 50")).unwrap();
+        harness.watermark(50_000).unwrap();
+        harness.tick(0).unwrap();
+        harness.push(0, rows("1 a 10; 2 b 10")).unwrap();
+        harness.tick(OVERDUE_MS - 1).unwrap();
+        assert!(harness.rows().unwrap().is_empty());
+        harness.tick(OVERDUE_MS).unwrap();
+        assert_eq!(harness.rows().unwrap().len(), emitted);
+        let late = &problems.list()[0];
+        assert_eq!(
+            (late.kind(), late.count, late.event_time_ms),
+            (problem, 1, Some(50_000))
+        );
+    }
 }

@@ -61,3 +61,40 @@ def test_a_function_on_which_the_watermark_depends(session, tmp_path):
     computed = ", ts AS TO_TIMESTAMP_LTZ(f(n), 0), WATERMARK FOR ts AS ts"
     query = "SELECT MAX(n) FROM TABLE(TUMBLE(TABLE numbers, DESCRIPTOR(ts), INTERVAL '1' SECOND)) GROUP BY window_start, window_end"
     assert sorted(run(session, tmp_path, query, computed)) == GOOD
+
+
+class Total(weir.AggregateFunction):
+    def create_accumulator(self):
+        return [0]
+
+    def accumulate(self, accumulator, n):
+        # What a failed row has added must not stay.
+        accumulator[0] += n
+        plain(n)
+
+    def get_value(self, accumulator):
+        return accumulator[0]
+
+
+def aggregated(session, directory, query):
+    """The last change of the result, and the number of dead letters."""
+    session.register_function(weir.udaf(Total(), result_type="INT", name="f"))
+    (directory / "numbers").write_text("".join(f'{{"n": {n}}}\n' for n in range(7)))
+    timed = "n INT, ts AS TO_TIMESTAMP_LTZ(n, 0), WATERMARK FOR ts AS ts"
+    for table, columns, form in [("numbers", timed, "json"), ("results", "v INT, c BIGINT", "debezium-json"), ("letters", "reason STRING", "json")]:
+        session.sql(f"CREATE TEMPORARY TABLE {table} ({columns}) WITH ('connector' = 'filesystem', 'path' = '{directory / table}', 'format' = '{form}')")
+    session.sql("SET 'parallelism.default' = '1'; SET 'table.exec.dead-letter-table' = 'letters'")
+    session.sql(f"INSERT INTO results {query}").job.wait()
+    letters = read(directory / "letters")
+    assert all("raised ValueError: bad number" in letter["reason"] for letter in letters)
+    return [change["after"] for change in read(directory / "results")][-1:], len(letters)
+
+
+@pytest.mark.parametrize(("condition", "last"), [("TRUE", [{"v": sum(GOOD), "c": len(GOOD)}]), ("MOD(n, 3) = 0", [])])
+def test_no_aggregate_counts_a_row_for_which_one_raises(session, tmp_path, condition, last):
+    assert aggregated(session, tmp_path, f"SELECT f(n), COUNT(*) FROM numbers WHERE {condition}") == (last, len(BAD))
+
+
+def test_a_window_in_which_an_aggregate_raises_is_one_letter(session, tmp_path):
+    query = "SELECT f(n), COUNT(*) FROM TABLE(TUMBLE(TABLE numbers, DESCRIPTOR(ts), INTERVAL '2' SECOND)) GROUP BY window_start, window_end"
+    assert aggregated(session, tmp_path, query) == ([{"v": 9, "c": 2}], 3)
