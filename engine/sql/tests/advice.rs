@@ -252,6 +252,11 @@ fn an_expression_that_can_fail_on_updates_is_named_with_its_remedy() {
             "CASE",
         ),
         (
+            "SELECT (SELECT page FROM files) FROM clicks",
+            "a scalar subquery",
+            "one row",
+        ),
+        (
             "SELECT a.id FROM changes a JOIN clicks b ON a.id = b.id AND CAST(a.page AS INT) > b.id",
             "in the join condition",
             "TRY_CAST",

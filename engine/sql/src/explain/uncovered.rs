@@ -13,6 +13,9 @@ use weir_proto::v1::operator::Kind;
 
 use crate::rel::operator::{Node, dead_letter_sink};
 
+const JOIN_CONDITION: &str = "the join condition";
+const SUBQUERY_VALUE: &str = "column '$value'";
+
 /// One sentence for each expression.
 pub(super) fn advice(nodes: &[Node]) -> Vec<String> {
     if dead_letter_sink(nodes).is_none() {
@@ -31,7 +34,10 @@ pub(super) fn advice(nodes: &[Node]) -> Vec<String> {
                 Risk::ObjectKeys => "JSON_OBJECTAGG",
                 _ => &call.text,
             };
-            if !is_safe(&call, node, nodes) {
+            if place == SUBQUERY_VALUE && text.starts_with("ELEMENT(") {
+                let remedy = "let it return at most one row, for example with MAX";
+                warn("a scalar subquery", remedy);
+            } else if !is_safe(&call, node, nodes) {
                 warn(&format!("{text} in {place}"), remedy(call.risk));
             }
         }
@@ -86,8 +92,6 @@ fn calls(node: &Node, nodes: &[Node]) -> Vec<(RiskyCall, String)> {
     }
     calls.0
 }
-
-const JOIN_CONDITION: &str = "the join condition";
 
 fn join_condition(kind: &Kind) -> Option<&v1::Expr> {
     match kind {

@@ -87,11 +87,13 @@ impl Lowering<'_> {
             }),
         };
         let meaning = meaning::group_aggregate(keys, aggregates, &input.columns);
+        // The keys of JSON_OBJECTAGG are checked against all rows of the group.
+        let may_check_keys = self.settings.has_dead_letter_table
+            && aggregates.iter().any(|call| call.function == "ARRAY_AGG");
         let splits = self.settings.two_phase
             && !aggregates.is_empty()
             && !input.updating
-            // The keys of JSON_OBJECTAGG are checked against all rows of the group.
-            && !(self.settings.has_dead_letter_table && aggregates.iter().any(|call| call.function == "ARRAY_AGG"))
+            && !may_check_keys
             && aggregates
                 .iter()
                 .all(|call| !call.distinct && call.function != agg::PYTHON);

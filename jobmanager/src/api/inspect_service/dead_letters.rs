@@ -3,6 +3,7 @@
 use tonic::Status;
 use weir_access::Principal;
 use weir_application::reconcile::RecordExt as _;
+use weir_application::spec::SpecExt as _;
 use weir_planning::Previous;
 use weir_proto::v1;
 
