@@ -5,6 +5,7 @@ import json
 import pytest
 
 import weir
+from weir.functions.flink_stand_in import AggregateFunction, udaf
 
 GOOD, BAD = [1, 2, 4, 5], [0, 3, 6]
 
@@ -63,7 +64,7 @@ def test_a_function_on_which_the_watermark_depends(session, tmp_path):
     assert sorted(run(session, tmp_path, query, computed)) == GOOD
 
 
-class Total(weir.AggregateFunction):
+class Total(AggregateFunction):
     def create_accumulator(self):
         return [0]
 
@@ -78,7 +79,7 @@ class Total(weir.AggregateFunction):
 
 def aggregated(session, directory, query):
     """The last change of the result, and the number of dead letters."""
-    session.register_function(weir.udaf(Total(), result_type="INT", name="f"))
+    session.register_function(udaf(Total(), result_type="INT"), "f")
     (directory / "numbers").write_text("".join(f'{{"n": {n}}}\n' for n in range(7)))
     timed = "n INT, ts AS TO_TIMESTAMP_LTZ(n, 0), WATERMARK FOR ts AS ts"
     for table, columns, form in [("numbers", timed, "json"), ("results", "v INT, c BIGINT", "debezium-json"), ("letters", "reason STRING", "json")]:
