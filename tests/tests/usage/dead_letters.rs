@@ -133,7 +133,7 @@ fn failures(values: &[&str], query: &str) -> (String, Vec<Value>) {
 fn a_pattern_goes_on_after_a_failed_expression() {
     let query = |measure: &str, define: &str| {
         format!(
-            "SELECT n FROM t MATCH_RECOGNIZE (ORDER BY ts MEASURES {measure} AS n PATTERN (A B) DEFINE {define})"
+            "SELECT n FROM t MATCH_RECOGNIZE (ORDER BY ts MEASURES {measure} AS n AFTER MATCH SKIP PAST LAST ROW PATTERN (A B) DEFINE {define})"
         )
     };
     let ids = "A.id * 10 + B.id";
@@ -152,14 +152,14 @@ fn a_pattern_goes_on_after_a_failed_expression() {
         &query(ids, "B AS B.id > CAST(A.s AS INT)"),
     );
     assert_eq!((rows.as_str(), letters.len()), ("+I[23]", 1));
-    assert!(letters[0].to_string().contains(r#""x""#), "{letters:?}");
+    assert_eq!(letters[0], json!({"A.s": "x", "B.id": 2}));
 
     let (rows, letters) = failures(
         &["x", "2", "3", "4"],
         &query("CAST(A.s AS INT)", "B AS B.id > 0"),
     );
     assert_eq!((rows.as_str(), letters.len()), ("+I[3]", 1));
-    assert!(letters[0].to_string().contains(r#""x""#), "{letters:?}");
+    assert_eq!(letters[0], json!({"A.s": "x", "B.id": 2}));
 }
 
 #[test]

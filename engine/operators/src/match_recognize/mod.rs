@@ -314,6 +314,7 @@ impl MatchRecognize {
         });
         let measured = measured.map_err(expression_error)?;
         if !measured.failures.is_empty() {
+            let values = self.values.labelled(&values)?;
             let fields = &self.output.fields()[..keys.len()];
             let schema = Arc::new(Schema::new([fields, values.schema_ref().fields()].concat()));
             let matches = rows_of(&schema, [&keys, values.columns()].concat(), found.len())?;

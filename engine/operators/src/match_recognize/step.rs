@@ -44,7 +44,7 @@ impl Stepper<'_> {
                 Err(Error::Expression(error))
                     if before.is_some() && !condition.fails_on_new_row(&values) =>
                 {
-                    failed_runs.push((condition.read(&values)?, error));
+                    failed_runs.push((condition.read(&self.values.labelled(&values)?)?, error));
                     Ok(false)
                 }
                 holds => holds.map(|holds| holds.value(0)),

@@ -46,6 +46,8 @@ pub struct Values {
     encoder: KeyEncoder,
     values: Vec<Value>,
     pub schema: SchemaRef,
+    /// `schema` with names such as `FIRST(A.price)`.
+    labels: SchemaRef,
     nulls: Vec<ArrayRef>,
 }
 
@@ -123,7 +125,17 @@ impl Values {
             });
         let values = values.collect::<Result<Vec<_>>>()?;
         let all: Vec<usize> = (0..columns.len()).collect();
+        let labels = spec
+            .values
+            .iter()
+            .zip(schema.fields())
+            .map(|(value, field)| {
+                let column = value.columns.first().and_then(|column| place(*column));
+                let column = column.map_or("*", |column| read.field(column).name().as_str());
+                field.as_ref().clone().with_name(label(spec, value, column))
+            });
         Ok(Self {
+            labels: Arc::new(Schema::new(labels.collect::<Vec<_>>())),
             encoder: KeyEncoder::new(&read, &all)?,
             nulls: schema
                 .fields()
@@ -167,6 +179,11 @@ impl Values {
             needed,
             local_parts,
         })
+    }
+
+    /// Rows of [`Self::schema`] as a dead letter shows them.
+    pub fn labelled(&self, values: &RecordBatch) -> Result<RecordBatch> {
+        rows_of(&self.labels, values.columns().to_vec(), values.num_rows())
     }
 
     /// The columns of rows that are read later.
@@ -252,6 +269,20 @@ impl Values {
 
     fn decode(&self, rows: &[&[u8]]) -> Result<RecordBatch> {
         rows_of(&self.read, self.encoder.decode(rows)?, rows.len())
+    }
+}
+
+fn label(spec: &v1::MatchRecognize, value: &v1::MatchValue, column: &str) -> String {
+    let variable = value
+        .variable
+        .and_then(|index| spec.pattern.get(index as usize));
+    let column = variable.map_or_else(|| column.to_owned(), |of| format!("{}.{column}", of.name));
+    match (value.pick(), value.offset) {
+        (Pick::Last, 0) => column,
+        (Pick::First, 0) => format!("FIRST({column})"),
+        (Pick::Last, offset) => format!("LAST({column}, {offset})"),
+        (Pick::First, offset) => format!("FIRST({column}, {offset})"),
+        _ => format!("{}({column})", value.function),
     }
 }
 
