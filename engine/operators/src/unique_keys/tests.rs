@@ -56,7 +56,7 @@ fn batch(rows: &[Row]) -> Batch {
 }
 
 fn fixtures() -> Vec<Fixture> {
-    let mut aggregates = calls(&["ARRAY_AGG(2)", "SUM(3)"]);
+    let mut aggregates = calls(&["ARRAY_AGG 2", "SUM 3"]);
     aggregates[0].set_unique_keys(Scope::OfAllRows);
     let pairs = DataType::new_list(DataType::Struct(pair()), true);
     let output = [
