@@ -68,7 +68,12 @@ fn calls(node: &Node, nodes: &[Node]) -> Vec<(RiskyCall, String)> {
     match &node.kind {
         Kind::Calc(calc) => {
             calls.add(calc.filter.as_ref(), &input, None, "a condition");
-            calls.add_columns(&calc.projection, &input, calc.filter.as_ref());
+            // A WHERE may have moved into the source.
+            let pushed = match node.inputs.first().map(|input| &nodes[input.from].kind) {
+                Some(Kind::Source(source)) if node.inputs.len() == 1 => source.filter.as_ref(),
+                _ => None,
+            };
+            calls.add_columns(&calc.projection, &input, calc.filter.as_ref().or(pushed));
         }
         Kind::Source(source) => {
             calls.add_columns(&source.projection, &schema(source.projection_input()), None);
