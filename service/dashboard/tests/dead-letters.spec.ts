@@ -29,7 +29,6 @@ test("counts dead letters by reason and shows the latest", async ({ page, weir }
   const latest = page.getByRole("region", { name: "Latest letters" });
   await expect(latest).toContainText('{"amount":"<b>one</b>"}');
   await expect(latest).toContainText("record at byte");
-  await page.screenshot({ path: "/tmp/letters_tab.png" });
 });
 
 test("names a table that it cannot read, and the setting if there is none", async ({ page, weir }) => {
