@@ -6,6 +6,7 @@ mod backfill;
 pub mod backups;
 mod catalog;
 mod deletion;
+mod dead_letters;
 mod deployment_checks;
 mod disaster;
 mod drained_stop;
