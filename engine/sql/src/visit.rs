@@ -53,6 +53,49 @@ pub(crate) fn expressions<B>(
     nodes(node, &mut Before(&mut action))
 }
 
+/// When a walk visits an expression, relative to those inside it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Order {
+    Before,
+    After,
+}
+
+/// Calls `action` twice for each expression that is not inside a nested query.
+pub(crate) fn outside_queries(node: &impl Visit, mut action: impl FnMut(Order, &Expr)) {
+    struct Outside<'a> {
+        action: &'a mut dyn FnMut(Order, &Expr),
+        depth: usize,
+    }
+    impl Outside<'_> {
+        fn call(&mut self, order: Order, expr: &Expr) -> ControlFlow<()> {
+            if self.depth == 0 {
+                (self.action)(order, expr);
+            }
+            ControlFlow::Continue(())
+        }
+    }
+    #[allow(clippy::missing_trait_methods)]
+    impl Visitor for Outside<'_> {
+        type Break = ();
+        fn pre_visit_query(&mut self, _: &Query) -> ControlFlow<()> {
+            self.depth += 1;
+            ControlFlow::Continue(())
+        }
+        fn post_visit_query(&mut self, _: &Query) -> ControlFlow<()> {
+            self.depth -= 1;
+            ControlFlow::Continue(())
+        }
+        fn pre_visit_expr(&mut self, expr: &Expr) -> ControlFlow<()> {
+            self.call(Order::Before, expr)
+        }
+        fn post_visit_expr(&mut self, expr: &Expr) -> ControlFlow<()> {
+            self.call(Order::After, expr)
+        }
+    }
+    let action = &mut action;
+    let _ = nodes(node, &mut Outside { action, depth: 0 });
+}
+
 /// Calls `action` for each expression, after those inside it.
 pub(crate) fn expressions_mut<B>(
     node: &mut impl VisitMut,

@@ -31,7 +31,7 @@ use crate::context::PlanContext;
 use crate::error::Result;
 use crate::rel::expr::{column, literal_expr};
 use crate::rel::{Aggregate, Column, Rel, RelOp, RelRef, aggregate, size};
-use crate::visit;
+use crate::visit::{self, Order};
 
 /// The planning budget for planning a subquery again. Retries of nested subqueries multiply.
 pub(super) const STEPS_PER_RETRY: usize = 5_000;
@@ -96,44 +96,24 @@ pub(super) fn conjunction(conditions: Vec<&ast::Expr>) -> Option<ast::Expr> {
 
 /// The subqueries of an expression that are not inside others. A predicate follows the subqueries of its left operand.
 fn subqueries(expr: &ast::Expr) -> Vec<ast::Expr> {
-    #[derive(Default)]
-    struct Found {
-        depth: usize,
-        /// The right operands of ANY and ALL, which the parser represents as scalar subqueries.
-        quantified: Vec<*const Query>,
-        subqueries: Vec<ast::Expr>,
-    }
-    impl Visitor for Found {
-        type Break = ();
-        fn pre_visit_query(&mut self, _: &Query) -> ControlFlow<()> {
-            self.depth += 1;
-            ControlFlow::Continue(())
+    // The right operands of ANY and ALL, which the parser represents as scalar subqueries.
+    let mut quantified: Vec<*const Query> = Vec::new();
+    let mut found = Vec::new();
+    visit::outside_queries(expr, |order, expr| {
+        let predicate = Predicate::of(expr);
+        if order == Order::Before {
+            quantified.extend(predicate.map(|predicate| std::ptr::from_ref(predicate.query)));
+            return;
         }
-        fn post_visit_query(&mut self, _: &Query) -> ControlFlow<()> {
-            self.depth -= 1;
-            ControlFlow::Continue(())
+        let is_subquery = match expr {
+            ast::Expr::Subquery(query) => !quantified.contains(&std::ptr::from_ref(query.as_ref())),
+            _ => predicate.is_some(),
+        };
+        if is_subquery && !found.contains(expr) {
+            found.push(expr.clone());
         }
-        fn pre_visit_expr(&mut self, expr: &ast::Expr) -> ControlFlow<()> {
-            let query = Predicate::of(expr).map(|predicate| std::ptr::from_ref(predicate.query));
-            self.quantified.extend(query);
-            ControlFlow::Continue(())
-        }
-        fn post_visit_expr(&mut self, expr: &ast::Expr) -> ControlFlow<()> {
-            let is_one = match expr {
-                ast::Expr::Subquery(query) => !self
-                    .quantified
-                    .contains(&std::ptr::from_ref(query.as_ref())),
-                other => Predicate::of(other).is_some(),
-            };
-            if is_one && self.depth == 0 && !self.subqueries.contains(expr) {
-                self.subqueries.push(expr.clone());
-            }
-            ControlFlow::Continue(())
-        }
-    }
-    let mut found = Found::default();
-    let _ = visit::nodes(expr, &mut found);
-    found.subqueries
+    });
+    found
 }
 
 /// Whether an expression has a subquery.

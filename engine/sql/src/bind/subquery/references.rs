@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
-use sqlparser::ast::{self, Ident, Query, Visit, Visitor};
+use sqlparser::ast::{self, Ident, Query, Visit};
 use weir_common::problem::ErrorCode;
 
 use crate::bind::expr::name_in_front;
@@ -11,7 +11,7 @@ use crate::bind::scope::Scope;
 use crate::bind::subqueries_of_groups::is_aggregate;
 use crate::context::PlanContext;
 use crate::error::{Result, SqlError};
-use crate::visit;
+use crate::visit::{self, Order};
 
 /// The dotted name that an expression consists of or starts with.
 fn name(expr: &ast::Expr) -> Option<Vec<Ident>> {
@@ -86,14 +86,14 @@ pub(super) struct Calls {
 
 impl Calls {
     pub fn add(&mut self, context: &PlanContext<'_>, clause: &impl Visit) {
-        let _ = visit::nodes(
-            clause,
-            &mut Search {
-                context,
-                calls: self,
-                depth: 0,
-            },
-        );
+        visit::outside_queries(clause, |order, expr| {
+            if order == Order::Before {
+                self.has_over |= matches!(expr, ast::Expr::Function(call) if call.over.is_some());
+                if is_aggregate(context, expr) {
+                    self.aggregates.push(expr.clone());
+                }
+            }
+        });
     }
 
     /// SQL assigns an aggregate over outer columns to the outer query.
@@ -113,37 +113,6 @@ impl Calls {
             }
         }
         Ok(())
-    }
-}
-
-struct Search<'a> {
-    context: &'a PlanContext<'a>,
-    calls: &'a mut Calls,
-    /// Calls in nested queries do not count.
-    depth: usize,
-}
-
-impl Visitor for Search<'_> {
-    type Break = ();
-
-    fn pre_visit_query(&mut self, _: &Query) -> ControlFlow<()> {
-        self.depth += 1;
-        ControlFlow::Continue(())
-    }
-
-    fn post_visit_query(&mut self, _: &Query) -> ControlFlow<()> {
-        self.depth -= 1;
-        ControlFlow::Continue(())
-    }
-
-    fn pre_visit_expr(&mut self, expr: &ast::Expr) -> ControlFlow<()> {
-        if self.depth == 0 {
-            self.calls.has_over |= matches!(expr, ast::Expr::Function(call) if call.over.is_some());
-            if is_aggregate(self.context, expr) {
-                self.calls.aggregates.push(expr.clone());
-            }
-        }
-        ControlFlow::Continue(())
     }
 }
 
