@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, AsArray, Int32Array, Int64Array, NullArray, UInt32Array};
-use arrow::buffer::OffsetBuffer;
+use arrow::buffer::{NullBuffer, OffsetBuffer};
 use arrow::compute::take;
 use arrow::datatypes::{DataType, Int32Type, SchemaRef};
 use weir_common::limits::BATCH_ROWS;
@@ -46,6 +46,8 @@ struct Input {
     collections: Collections,
     /// The columns that hold the elements.
     sources: Vec<ArrayRef>,
+    /// As in Flink, an element that is a NULL row yields no output.
+    null_rows: Option<NullBuffer>,
     /// The input columns that are copied, and an upper bound for their size in any one row.
     copied: Vec<ArrayRef>,
     copied_bytes: usize,
@@ -54,6 +56,8 @@ struct Input {
     element: usize,
     copies: i64,
     number: i32,
+    /// The row has yielded output.
+    has_match: bool,
 }
 
 /// Output rows: the input row of each, its place among the elements of all rows, and its number in its row.
@@ -113,6 +117,15 @@ impl Input {
         let row_bytes = self.row_bytes(places.len());
         for place in places.skip(self.element) {
             let count = self.count(place);
+            if self
+                .null_rows
+                .as_ref()
+                .is_some_and(|nulls| nulls.is_null(place))
+            {
+                self.number = self.number.wrapping_add(count as i32);
+                self.element += 1;
+                continue;
+            }
             let bytes = match count {
                 ..=1 => row_bytes,
                 _ => row_bytes + bytes_at(&self.sources, place),
@@ -123,10 +136,11 @@ impl Input {
                 }
                 (self.copies, self.number) = (self.copies + 1, self.number.wrapping_add(1));
                 out.push(self.row, Some((place, self.number)), bytes);
+                self.has_match = true;
             }
             (self.element, self.copies) = (self.element + 1, 0);
         }
-        if outer && self.number == 0 {
+        if outer && !self.has_match {
             out.push(self.row, None, row_bytes);
         }
         true
@@ -143,7 +157,8 @@ impl Unnest {
         let column = batch.data().columns().get(self.spec.collection as usize);
         let column = column
             .ok_or_else(|| Error::Config("the collection of UNNEST does not exist".to_owned()))?;
-        let (collections, sources) = self.collections(column)?;
+        let (collections, elements) = self.collections(column)?;
+        let (sources, null_rows) = fields(elements);
         let columns = batch.data().columns().iter().zip(self.output.fields());
         let copied = columns.filter(|(_, field)| *field.data_type() != DataType::Null);
         let copied: Vec<ArrayRef> = copied.map(|(column, _)| Arc::clone(column)).collect();
@@ -151,6 +166,7 @@ impl Unnest {
             column: Arc::clone(column),
             collections,
             sources,
+            null_rows,
             copied_bytes: column_bytes(&copied),
             copied,
             batch,
@@ -158,6 +174,7 @@ impl Unnest {
             element: 0,
             copies: 0,
             number: 0,
+            has_match: false,
         })
     }
 
@@ -166,7 +183,7 @@ impl Unnest {
             DataType::List(_) => {
                 let list = column.as_list::<i32>();
                 let collections = Collections::Plain(list.offsets().clone());
-                Ok((collections, fields(list.values())))
+                Ok((collections, vec![list.values().clone()]))
             }
             DataType::Map(..) => {
                 let map = column.as_map();
@@ -179,7 +196,7 @@ impl Unnest {
                 let counts = counts
                     .ok_or_else(|| Error::Internal("a MULTISET without numbers".to_owned()))?;
                 let collections = Collections::Counted(offsets, counts.clone());
-                Ok((collections, fields(map.keys())))
+                Ok((collections, vec![map.keys().clone()]))
             }
             DataType::Int64 => Ok((
                 Collections::Copies(column.as_primitive().clone()),
@@ -226,6 +243,7 @@ impl Producer for Unnest {
         let rows = input.batch.num_rows();
         while input.row < rows && input.fill(self.spec.outer, &mut elements) {
             (input.row, input.element, input.number) = (input.row + 1, 0, 0);
+            input.has_match = false;
         }
         let part = match elements.rows.is_empty() {
             true => None,
@@ -254,21 +272,14 @@ impl UnnestOperator {
     }
 }
 
-/// Of rows their fields, with NULL in all of them where the row is; anything else as it is.
-fn fields(values: &ArrayRef) -> Vec<ArrayRef> {
-    let Some(row) = values.as_struct_opt() else {
-        return vec![values.clone()];
-    };
-    let Some(nulls) = row.nulls().filter(|nulls| nulls.null_count() > 0) else {
-        return row.columns().to_vec();
-    };
-    let place = |at: usize| nulls.is_valid(at).then_some(at as u32);
-    let places: UInt32Array = (0..row.len()).map(place).collect();
-    let columns = row.columns().iter();
-    // Taking by places that are all there can't fail.
-    columns
-        .map(|column| take(column, &places, None).unwrap_or_else(|_| column.clone()))
-        .collect()
+/// The fields of elements that are rows, and which of those are NULL. Other elements stay as they are.
+fn fields(elements: Vec<ArrayRef>) -> (Vec<ArrayRef>, Option<NullBuffer>) {
+    if let [only] = elements.as_slice()
+        && let Some(rows) = only.as_struct_opt()
+    {
+        return (rows.columns().to_vec(), rows.nulls().cloned());
+    }
+    (elements, None)
 }
 
 impl Operator for UnnestOperator {
