@@ -60,11 +60,12 @@ impl crate::v1::JobGraph {
 }
 
 impl Kind {
-    /// The filter and the projection of a source or a Calc.
+    /// The filter and the projection of a source or a Calc, or the condition of an UNNEST.
     pub fn row_expressions(&self) -> impl Iterator<Item = &Expr> {
         let (filter, projection) = match self {
             Self::Source(source) => (source.filter.as_ref(), &source.projection[..]),
             Self::Calc(calc) => (calc.filter.as_ref(), &calc.projection[..]),
+            Self::Unnest(unnest) => (unnest.condition.as_ref(), &[][..]),
             _ => (None, &[][..]),
         };
         filter

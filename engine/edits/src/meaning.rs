@@ -112,10 +112,16 @@ pub(crate) fn step(kind: &Kind, input: &[Definition]) -> Option<Definition> {
             );
             call(&name, [at(input, window.time_column)])
         }
-        Kind::Unnest(spec) => call(
-            if spec.outer { "LEFT UNNEST" } else { "UNNEST" },
-            [at(input, spec.collection)],
-        ),
+        Kind::Unnest(spec) => {
+            let condition = spec.condition.as_ref().map(|condition| {
+                let output = stateless_output(kind, input, columns_needed(condition));
+                of_expression(Some(condition), &output)
+            });
+            call(
+                if spec.outer { "LEFT UNNEST" } else { "UNNEST" },
+                [at(input, spec.collection)].into_iter().chain(condition),
+            )
+        }
         Kind::PythonCorrelate(spec) => {
             let name = if spec.outer {
                 "LEFT LATERAL"
@@ -155,6 +161,19 @@ pub(crate) fn step(kind: &Kind, input: &[Definition]) -> Option<Definition> {
         _ => return None,
     };
     Some(step)
+}
+
+/// The number of columns up to the last one that an expression reads.
+fn columns_needed(expr: &v1::Expr) -> usize {
+    let nodes = expr
+        .expression
+        .iter()
+        .flat_map(|expression| &expression.nodes);
+    let read = nodes.filter_map(|node| match &node.kind {
+        Some(v1::expression_node::Kind::Column(column)) => Some(column.index as usize + 1),
+        _ => None,
+    });
+    read.max().unwrap_or(0)
 }
 
 /// The output columns of an operator without state, at most `width`.

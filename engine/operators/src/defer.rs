@@ -76,9 +76,9 @@ fn rewrite(
             let calc = deferred.merged_into(calc, &output)?;
             (Kind::Calc(first), deferred.schema, calc)
         }
-        Some(Kind::Unnest(unnest)) if !calc.projection.is_empty() => {
+        Some(Kind::Unnest(unnest)) if !calc.projection.is_empty() && unnest.condition.is_none() => {
             let schema = without_unread(calc, &output, decode_schema(input)?.fields().len())?;
-            (Kind::Unnest(*unnest), schema, calc.clone())
+            (Kind::Unnest(unnest.clone()), schema, calc.clone())
         }
         _ => return Ok(None),
     };

@@ -4,15 +4,20 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray, Int32Array, Int64Array, NullArray, UInt32Array};
+use arrow::array::{
+    Array, ArrayRef, AsArray, BooleanArray, Int32Array, Int64Array, NullArray, UInt32Array,
+};
 use arrow::buffer::{NullBuffer, OffsetBuffer};
 use arrow::compute::take;
 use arrow::datatypes::{DataType, Int32Type, SchemaRef};
+use datafusion_physical_expr::PhysicalExpr;
 use weir_common::limits::BATCH_ROWS;
 use weir_dataflow::{Batch, Context, Error, KeyedState, OpenContext, Operator, Result};
 use weir_proto::v1;
 
 use crate::backlog::{Backlog, Producer, column_bytes, emit_backlog};
+use crate::calc::decode;
+use crate::failed_rows::FailedRows;
 use crate::state::rows_of;
 
 /// An output batch ends when the copied values reach this size.
@@ -27,6 +32,17 @@ pub struct UnnestOperator {
 struct Unnest {
     spec: v1::Unnest,
     output: SchemaRef,
+    condition: Option<Arc<dyn PhysicalExpr>>,
+    failed: FailedRows,
+}
+
+/// When an input row is followed by a row with NULL for the element.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Padding {
+    Never,
+    IfEmpty,
+    /// The condition decides later whether it stays.
+    Always,
 }
 
 /// The collections of a batch.
@@ -56,7 +72,8 @@ struct Input {
     element: usize,
     copies: i64,
     number: i32,
-    /// The row has yielded output.
+    /// The row has yielded an element, and one that meets the condition.
+    has_element: bool,
     has_match: bool,
 }
 
@@ -112,7 +129,7 @@ impl Input {
     }
 
     /// Adds output rows of the current row; returns whether they were its last.
-    fn fill(&mut self, outer: bool, out: &mut Elements) -> bool {
+    fn fill(&mut self, padding: Padding, out: &mut Elements) -> bool {
         let places = self.places();
         let row_bytes = self.row_bytes(places.len());
         for place in places.skip(self.element) {
@@ -136,11 +153,11 @@ impl Input {
                 }
                 (self.copies, self.number) = (self.copies + 1, self.number.wrapping_add(1));
                 out.push(self.row, Some((place, self.number)), bytes);
-                self.has_match = true;
+                self.has_element = true;
             }
             (self.element, self.copies) = (self.element + 1, 0);
         }
-        if outer && !self.has_match {
+        if padding == Padding::Always || (padding == Padding::IfEmpty && !self.has_element) {
             out.push(self.row, None, row_bytes);
         }
         true
@@ -174,6 +191,7 @@ impl Unnest {
             element: 0,
             copies: 0,
             number: 0,
+            has_element: false,
             has_match: false,
         })
     }
@@ -233,6 +251,28 @@ impl Unnest {
         let kinds = kinds.map(|row| input.batch.kind(*row as usize));
         Batch::with_kinds(data, kinds.collect())
     }
+
+    /// The elements that meet the condition, and the padding of rows that have no such element.
+    fn matches(&self, input: &mut Input, elements: Elements) -> Result<Batch> {
+        let Some(condition) = &self.condition else {
+            return self.assemble(input, elements);
+        };
+        let is_element: Vec<bool> = elements.places.iter().map(Option::is_some).collect();
+        let is_element = BooleanArray::from(is_element);
+        let all = self.assemble(input, elements)?;
+        let candidates = weir_expr::filter_rows(all.data(), &is_element)?;
+        let results = self.failed.test(condition.as_ref(), &candidates)?;
+        let mut results = results.iter();
+        let kept = is_element.values().iter().map(|is_element| {
+            if !is_element {
+                return !std::mem::take(&mut input.has_match);
+            }
+            let is_match = results.next() == Some(Some(true));
+            input.has_match |= is_match;
+            is_match
+        });
+        all.filter(&BooleanArray::from(kept.collect::<Vec<_>>()))
+    }
 }
 
 impl Producer for Unnest {
@@ -241,14 +281,18 @@ impl Producer for Unnest {
     fn next_part(&self, input: &mut Input) -> Result<(Option<Batch>, bool)> {
         let mut elements = Elements::default();
         let rows = input.batch.num_rows();
-        while input.row < rows && input.fill(self.spec.outer, &mut elements) {
-            (input.row, input.element, input.number) = (input.row + 1, 0, 0);
-            input.has_match = false;
-        }
-        let part = match elements.rows.is_empty() {
-            true => None,
-            false => Some(self.assemble(input, elements)?),
+        let padding = match (self.spec.outer, &self.condition) {
+            (false, _) => Padding::Never,
+            (true, None) => Padding::IfEmpty,
+            (true, Some(_)) => Padding::Always,
         };
+        while input.row < rows && input.fill(padding, &mut elements) {
+            (input.row, input.element, input.number) = (input.row + 1, 0, 0);
+            input.has_element = false;
+        }
+        let part = (!elements.rows.is_empty())
+            .then(|| self.matches(input, elements))
+            .transpose()?;
         Ok((part, input.row == rows))
     }
 
@@ -261,7 +305,7 @@ impl UnnestOperator {
     /// For an ARRAY, MAP, MULTISET or BIGINT column.
     pub fn new(spec: &v1::Unnest) -> Self {
         Self {
-            spec: *spec,
+            spec: spec.clone(),
             backlog: None,
         }
     }
@@ -284,8 +328,12 @@ fn fields(elements: Vec<ArrayRef>) -> (Vec<ArrayRef>, Option<NullBuffer>) {
 
 impl Operator for UnnestOperator {
     fn open(&mut self, context: OpenContext, _: &mut dyn KeyedState) -> Result<()> {
+        let condition = self.spec.condition.as_ref();
+        let condition = condition.map(|condition| decode(condition, &context.output_schema));
         self.backlog = Some(Backlog::new(Unnest {
-            spec: self.spec,
+            spec: self.spec.clone(),
+            condition: condition.transpose()?,
+            failed: FailedRows::new(&context.info),
             output: context.output_schema,
         }));
         Ok(())
@@ -328,7 +376,7 @@ mod tests {
             collection: 1,
             outer,
             with_ordinality,
-            multiset: false,
+            ..Default::default()
         });
         let mut harness = Fixture::new(kind, &[input], schema(&columns)).open();
         harness.push(0, batch).unwrap();

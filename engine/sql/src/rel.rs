@@ -377,6 +377,8 @@ pub(crate) struct Unnest {
     pub collection: usize,
     /// A row without elements stays.
     pub outer: bool,
+    /// With `outer`, over the relation's columns: the elements that count.
+    pub condition: Option<Expr>,
     pub with_ordinality: bool,
 }
 

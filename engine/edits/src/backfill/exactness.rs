@@ -130,6 +130,7 @@ fn expressions(kind: &Kind) -> Vec<&v1::Expr> {
         Kind::Calc(spec) => named(&spec.projection).chain(&spec.filter).collect(),
         Kind::Join(v1::Join { condition, .. })
         | Kind::MultiJoin(v1::MultiJoin { condition, .. })
+        | Kind::Unnest(v1::Unnest { condition, .. })
         | Kind::WindowJoin(v1::WindowJoin { condition, .. }) => condition.iter().collect(),
         Kind::IntervalJoin(v1::IntervalJoin { join, .. })
         | Kind::TemporalJoin(v1::TemporalJoin { join, .. }) => {

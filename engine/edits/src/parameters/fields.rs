@@ -133,7 +133,7 @@ const FIELDS: &[(&str, Impact, &str)] = &[
     ("WindowRank", INTERNAL, "output_rank window_start_column window_end_column"),
     ("Sort", COMPARED, "order"),
     ("Sort", INTERNAL, "time_column"),
-    ("Unnest", COMPARED, "collection with_ordinality"),
+    ("Unnest", COMPARED, "collection with_ordinality condition"),
     ("Unnest", UNKNOWN, "outer multiset"),
     ("ChangelogConversion", UNKNOWN, "from_codes"),
     ("ChangelogConversion", COMPARED, "code_column codes"),

@@ -268,7 +268,7 @@ fn written(key: &ast::Expr, projection: &[SelectItem]) -> Result<ast::Expr> {
     Ok(named.unwrap_or_else(|| key.clone()))
 }
 
-fn rename(columns: &mut [Column], alias: Option<&TableAlias>) -> Result<()> {
+pub(super) fn rename(columns: &mut [Column], alias: Option<&TableAlias>) -> Result<()> {
     let names = alias.map_or(&[][..], |alias| &alias.columns);
     if !names.is_empty() && names.len() != columns.len() {
         return Err(SqlError::new(format!(

@@ -284,7 +284,7 @@ pub(super) fn with_distinct(rel: RelRef, select: &Select) -> Result<RelRef> {
     }
 }
 
-fn refuse_query_clauses(query: &Query) -> Result<()> {
+pub(super) fn refuse_query_clauses(query: &Query) -> Result<()> {
     let foreign = !query.locks.is_empty()
         || query.for_clause.is_some()
         || query.settings.is_some()

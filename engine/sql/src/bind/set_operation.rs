@@ -117,6 +117,7 @@ fn repeated(operation: SetOperation, counted: RelRef, columns: Vec<Column>) -> R
             input,
             collection: width,
             outer: false,
+            condition: None,
             with_ordinality: false,
         }),
     });

@@ -1,18 +1,21 @@
 //! UNNEST(collection) in FROM: a row for each element of a column of the relations in front of it, or of a collection that is written there.
 
+pub(super) mod select;
+
 use std::sync::Arc;
 
 use datafusion_expr::Expr;
 use sqlparser::ast::{FunctionArg, FunctionArgExpr, TableFactor};
 use weir_dataflow::types::{LogicalField, LogicalType};
 
+use super::call;
 use super::expr::Analyzer;
 use super::scope::Scope;
 use crate::context::PlanContext;
 use crate::error::{Result, SqlError};
-use crate::rel::expr::column;
-use crate::rel::inputs::{as_input_ref, input_ref};
-use crate::rel::{Column, Rel, RelOp, RelRef, Unnest, constant};
+use crate::rel::expr::{column, conjunction, is_true};
+use crate::rel::inputs::{as_input_ref, input_ref, replace_inputs};
+use crate::rel::{Column, Rel, RelOp, RelRef, Unnest, constant, filter_by};
 
 /// An UNNEST that is not yet applied to what stands in front of it.
 pub(super) struct Unnested {
@@ -47,7 +50,7 @@ pub(super) fn alone(
 ) -> Option<Result<(RelRef, Scope)>> {
     let unnested = unnest(context, factor, &Scope::default())?;
     Some(unnested.and_then(|(unnested, scope)| {
-        let rel = apply(constant::one_row(), unnested, false)?;
+        let rel = apply(constant::one_row(), unnested, false, Vec::new())?;
         let kept = rel.columns.len() - scope.columns.len()..rel.columns.len();
         let columns = rel.columns[kept.clone()].to_vec();
         let projection = kept.map(input_ref).collect();
@@ -113,11 +116,7 @@ fn read(
         only.name = alias.name.value.clone();
     }
     if with_ordinality {
-        let number = LogicalField {
-            logical_type: LogicalType::Int,
-            nullable: false,
-        };
-        columns.push(column("ORDINALITY", number));
+        columns.push(ordinality());
     }
     if let Some(alias) = alias
         && !alias.columns.is_empty()
@@ -145,6 +144,14 @@ fn read(
     Ok((unnested, scope))
 }
 
+fn ordinality() -> Column {
+    let number = LogicalField {
+        logical_type: LogicalType::Int,
+        nullable: false,
+    };
+    column("ORDINALITY", number)
+}
+
 /// The columns of one element.
 fn element_columns(collection: &LogicalType) -> Option<Vec<Column>> {
     Some(match collection {
@@ -169,8 +176,30 @@ fn element_columns(collection: &LogicalType) -> Option<Vec<Column>> {
     })
 }
 
-/// Each row of `left` with each element. `outer`: a row without elements stays, with NULL.
-pub(super) fn apply(left: RelRef, unnested: Unnested, outer: bool) -> Result<RelRef> {
+/// Each row of `left` with each element that meets the conditions. `outer`: a row without such an element stays, with NULL.
+pub(super) fn apply(
+    left: RelRef,
+    unnested: Unnested,
+    outer: bool,
+    conditions: Vec<Expr>,
+) -> Result<RelRef> {
+    if !outer {
+        return Ok(filter_by(expand(left, unnested, false, None), conditions));
+    }
+    let condition = conjunction(
+        conditions
+            .into_iter()
+            .filter(|condition| !is_true(condition)),
+    );
+    if condition.as_ref().is_some_and(call::reads_watermark) {
+        return Err(SqlError::unsupported(
+            "CURRENT_WATERMARK in the condition of a join",
+        ));
+    }
+    Ok(expand(left, unnested, true, condition))
+}
+
+fn expand(left: RelRef, unnested: Unnested, outer: bool, condition: Option<Expr>) -> RelRef {
     let width = left.columns.len();
     let place = as_input_ref(&unnested.collection);
     let (input, collection) = match place {
@@ -189,6 +218,8 @@ pub(super) fn apply(left: RelRef, unnested: Unnested, outer: bool) -> Result<Rel
         column
     }));
     let all = columns.len();
+    let added = input.columns.len() - width;
+    let moved = |index| input_ref(if index < width { index } else { index + added });
     let rel = Arc::new(Rel {
         columns,
         window: input.window,
@@ -197,11 +228,12 @@ pub(super) fn apply(left: RelRef, unnested: Unnested, outer: bool) -> Result<Rel
             input,
             collection,
             outer,
+            condition: condition.map(|condition| replace_inputs(&condition, moved)),
             with_ordinality: unnested.with_ordinality,
         }),
     });
     if place.is_some() {
-        return Ok(rel);
+        return rel;
     }
     // The computed collection goes away again.
     let kept: Vec<usize> = (0..all).filter(|index| *index != width).collect();
@@ -210,5 +242,5 @@ pub(super) fn apply(left: RelRef, unnested: Unnested, outer: bool) -> Result<Rel
         .map(|index| rel.columns[*index].clone())
         .collect();
     let projection = kept.into_iter().map(input_ref).collect();
-    Ok(Rel::calc(rel, None, projection, columns))
+    Rel::calc(rel, None, projection, columns)
 }

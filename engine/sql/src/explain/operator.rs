@@ -72,6 +72,7 @@ pub(super) fn describe(plan: &PhysicalPlan, id: NodeId) -> String {
         Kind::LookupJoin(spec) => lookup_join(spec, &input),
         Kind::Unnest(spec) => Attributes::of("collection", input.name(spec.collection))
             .optional("joinType", spec.outer.then_some("LEFT"))
+            .optional("where", text_of(&spec.condition))
             .flag("withOrdinality", spec.with_ordinality),
         Kind::PythonCalc(spec) => Attributes::of("calls", function_calls(&spec.calls, &input)),
         Kind::PythonCorrelate(spec) => {

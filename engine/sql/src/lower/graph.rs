@@ -38,6 +38,7 @@ pub(crate) fn format_version(nodes: &[Node]) -> u32 {
     let needs_version_4 = |node: &Node| match &node.kind {
         Kind::Join(spec) => spec.stores_by_primary_key,
         Kind::MultiJoin(spec) => spec.stores_by_primary_key,
+        Kind::Unnest(spec) => spec.condition.is_some(),
         _ => false,
     };
     if nodes.iter().any(needs_version_4) {

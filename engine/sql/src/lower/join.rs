@@ -160,13 +160,18 @@ impl Lowering<'_> {
     pub(super) fn unnest(&mut self, rel: &Rel, unnest: &Unnest) -> Result<Node> {
         let inputs = self.lower(&unnest.input)?;
         let collection = &unnest.input.columns[unnest.collection];
+        let condition = unnest.condition.as_ref().map(|condition| {
+            python::refuse(condition, "the condition of an outer join")?;
+            encode::expr(condition, &rel.columns)
+        });
         let spec = v1::Unnest {
+            condition: condition.transpose()?,
             collection: encode::index(unnest.collection),
             outer: unnest.outer,
             with_ordinality: unnest.with_ordinality,
             multiset: matches!(collection.field.logical_type, LogicalType::Multiset(_)),
         };
-        let meaning = meaning::unnest(unnest);
+        let meaning = meaning::unnest(unnest, &rel.columns);
         Ok(self.chained(rel, Kind::Unnest(spec), "Unnest", meaning, &inputs))
     }
 }

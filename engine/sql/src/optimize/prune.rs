@@ -437,11 +437,21 @@ fn prune_unnest(memo: &mut Memo, rel: &Rel, unnest: &Unnest, needed: &Needed) ->
     let width = unnest.input.columns.len();
     let mut below: Needed = needed.range(..width).copied().collect();
     below.insert(unnest.collection);
+    if let Some(condition) = &unnest.condition {
+        collect_inputs(condition, &mut below);
+        below.retain(|index| *index < width);
+    }
     let input = prune(memo, &unnest.input, &below);
     let now = input.rel.columns.len();
     let mut places = input.places.clone();
     places.extend((0..rel.columns.len() - width).map(|offset| Some(now + offset)));
+    let moved = |index: usize| match index.checked_sub(width) {
+        Some(offset) => input_ref(now + offset),
+        None => input_ref(input.at(index)),
+    };
+    let condition = unnest.condition.as_ref();
     let op = RelOp::Unnest(Unnest {
+        condition: condition.map(|condition| replace_inputs(condition, moved)),
         collection: input.at(unnest.collection),
         outer: unnest.outer,
         with_ordinality: unnest.with_ordinality,

@@ -61,6 +61,7 @@ fn given_out(assigned: &Rel, input: &RelRef, window: &Window) -> Result<RelRef> 
             input: collected,
             collection: rows,
             outer: false,
+            condition: None,
             with_ordinality: false,
         }),
     });

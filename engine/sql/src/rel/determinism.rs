@@ -187,6 +187,10 @@ fn search(rel: &Rel, compared: &Compared, found: &mut Vec<Finding>) {
             search(&conversion.input, &Compared::stored([], true), found)
         }
         op => {
+            if let RelOp::Unnest(unnest) = op {
+                let condition = unnest.condition.iter().map(|condition| (condition, "ON"));
+                computed(condition, rel, found);
+            }
             if let RelOp::Python(python) = op
                 && python.input.updating
             {

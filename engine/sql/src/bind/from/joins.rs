@@ -13,6 +13,7 @@ use crate::bind::python::table::{self, TableCall};
 use crate::bind::query::Binder;
 use crate::bind::scope::Scope;
 use crate::bind::subquery::{Named, on_clause};
+use crate::bind::unnest::select::SelectedElements;
 use crate::bind::unnest::{self, Unnested};
 use crate::bind::using::{self, Using};
 use crate::bind::{call, join};
@@ -29,6 +30,7 @@ enum Item<'q> {
     AsOf(AsOf),
     Lateral(Lateral<'q>),
     Unnested(Unnested),
+    SelectedElements(SelectedElements),
     TableCall(TableCall),
 }
 
@@ -134,11 +136,21 @@ impl Binder<'_> {
             }
             Item::Lateral(lateral) => self.join_lateral(left, lateral, operator),
             Item::Unnested(unnested) => {
-                let apply = |left, outer| unnest::apply(left, unnested, outer);
+                let apply = |left, outer, on| unnest::apply(left, unnested, outer, on);
                 expanding_join(self.context, left, &scope, operator, "UNNEST", apply)
             }
+            Item::SelectedElements(elements) => {
+                let apply = |left, outer, on: Vec<_>| elements.join(self.context, left, outer, &on);
+                expanding_join(self.context, left, &scope, operator, "LATERAL", apply)
+            }
             Item::TableCall(call) => {
-                let apply = |left, outer| call.apply(left, outer);
+                let apply = |left, outer, on: Vec<_>| {
+                    if outer && !on.iter().all(expr::is_true) {
+                        let what = "LEFT JOIN LATERAL TABLE(...) with a join condition";
+                        return Err(SqlError::unsupported(what).hint("use ON TRUE"));
+                    }
+                    Ok(filter_by(call.apply(left, outer)?, on))
+                };
                 expanding_join(self.context, left, &scope, operator, "LATERAL TABLE", apply)
             }
         }
@@ -175,12 +187,13 @@ impl Binder<'_> {
                     joined_by(self.context, left, &scope, operator, selection, join)
                 })
             }
-            Item::Lateral(_) | Item::Unnested(_) | Item::TableCall(_) => {
-                Err(SqlError::unsupported(
-                    "a subquery in the condition of an outer join with LATERAL or UNNEST",
-                )
-                .at(on))
-            }
+            Item::Lateral(_)
+            | Item::Unnested(_)
+            | Item::SelectedElements(_)
+            | Item::TableCall(_) => Err(SqlError::unsupported(
+                "a subquery in the condition of an outer join with LATERAL or UNNEST",
+            )
+            .at(on)),
         }
     }
 
@@ -205,8 +218,12 @@ impl Binder<'_> {
             sample: None,
         } = factor
         {
+            let query = (subquery.as_ref(), alias.as_ref());
+            if let Some((elements, scope)) = unnest::select::read(self.context, query, front)? {
+                return Ok((Item::SelectedElements(elements), scope));
+            }
             let (lateral, scope) = self
-                .lateral((subquery, alias.as_ref()), kind, front)
+                .lateral(query, kind, front)
                 .map_err(|error| error.at(factor))?;
             return Ok((Item::Lateral(lateral), scope));
         }
@@ -264,14 +281,15 @@ fn joined_by(
     Ok((rel, scope))
 }
 
-/// A join with rows that are computed from each row of the relations in front. `apply` is told whether it is an outer join.
+/// A join with rows that are computed from each row of the relations in front. `apply` is told whether it is an outer join,
+/// and gets its conditions.
 fn expanding_join(
     context: &PlanContext<'_>,
     (left, mut scope): Named,
     more: &Scope,
     operator: Option<&JoinOperator>,
     what: &str,
-    apply: impl FnOnce(RelRef, bool) -> Result<RelRef>,
+    apply: impl FnOnce(RelRef, bool, Vec<Expr>) -> Result<RelRef>,
 ) -> Result<Named> {
     let (kind, constraint) = join_kind(operator)?;
     append(&mut scope, more)?;
@@ -284,24 +302,18 @@ fn expanding_join(
     };
     let outer = match kind {
         JoinKind::Inner => false,
-        JoinKind::Left if conditions.iter().all(expr::is_true) => true,
-        JoinKind::Left => {
-            return Err(SqlError::unsupported(format!(
-                "LEFT JOIN {what}(...) with a join condition"
-            ))
-            .hint("use ON TRUE"));
-        }
+        JoinKind::Left => true,
         _ => {
             return Err(SqlError::unsupported(format!(
                 "RIGHT or FULL JOIN of {what}(...)"
             )));
         }
     };
-    let rel = apply(left, outer)?;
+    let rel = apply(left, outer, conditions)?;
     for (entry, column) in scope.columns.iter_mut().zip(&rel.columns) {
         entry.column = column.clone();
     }
-    Ok((filter_by(rel, conditions), scope))
+    Ok((rel, scope))
 }
 
 fn refuse_global(tables: &[TableWithJoins]) -> Result<()> {

@@ -235,7 +235,7 @@ pub(in crate::lower) fn lookup_join(join: &Join, scan: &Scan, columns: &[Column]
     meaning
 }
 
-pub(in crate::lower) fn unnest(unnest: &Unnest) -> String {
+pub(in crate::lower) fn unnest(unnest: &Unnest, output: &[Column]) -> String {
     let collection = &unnest.input.columns[unnest.collection];
     let mut meaning = format!("collection=[{}]", collection.name);
     if unnest.outer {
@@ -244,7 +244,7 @@ pub(in crate::lower) fn unnest(unnest: &Unnest) -> String {
     if unnest.with_ordinality {
         meaning.push_str(", withOrdinality=[true]");
     }
-    meaning
+    meaning + &residual(unnest.condition.as_ref(), output)
 }
 
 pub(in crate::lower) fn conversion(conversion: &ChangelogConversion, output: &[Column]) -> String {
