@@ -99,6 +99,12 @@ pub trait Operator: Send {
         Ok(())
     }
 
+    /// Whether no input can change the output any more. Asked of the first operator of a chain, whose subtask then ends as it would
+    /// at the end of its input, and discards the rest of that.
+    fn is_complete(&self) -> bool {
+        false
+    }
+
     /// A barrier is the next element of the subtask's channels. It waits for what the operator now [has to emit](Self::has_more).
     /// Called for the first operator of a chain, possibly several times for one barrier.
     fn before_barrier(&mut self) {}

@@ -2,6 +2,7 @@
 
 pub(crate) mod ctas;
 pub(crate) mod job;
+mod limits;
 pub(crate) mod merged;
 mod result_order;
 pub(crate) mod schema;
@@ -60,7 +61,8 @@ pub(crate) fn plan_insert(
 ) -> Result<JobGraph> {
     context.timestampadd.with_fallback(|| {
         let sinks = sinks(context, inserts)?;
-        let plan = physical_plan(context, sinks, dead_letters::sink(context)?)?;
+        let mut plan = physical_plan(context, sinks, dead_letters::sink(context)?)?;
+        limits::end_at_limits(&mut plan.nodes);
         with_environment(context, job(context, &plan, name)?)
     })
 }

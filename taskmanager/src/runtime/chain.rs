@@ -241,6 +241,13 @@ impl Chain {
             .is_some_and(|own| own.state.is_keyed())
     }
 
+    /// See [`Operator::is_complete`].
+    pub fn is_complete(&self) -> bool {
+        self.operators
+            .first()
+            .is_some_and(|own| own.operator.is_complete())
+    }
+
     /// The first operator, if it keeps batches in flight.
     pub fn pipeline(&mut self) -> Option<&mut dyn Pipeline> {
         self.operators.first_mut()?.operator.pipeline()

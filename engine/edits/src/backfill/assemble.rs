@@ -177,7 +177,13 @@ impl Builder {
         ids
     }
 
-    fn add_vertex(&mut self, vertex: v1::Vertex) -> u32 {
+    fn add_vertex(&mut self, mut vertex: v1::Vertex) -> u32 {
+        // Only the sources end a round.
+        for operator in &mut vertex.chain {
+            if let Some(Kind::Rank(rank)) = &mut operator.kind {
+                rank.ends_output = false;
+            }
+        }
         let id = self.vertices.len() as u32;
         self.vertices.push(v1::Vertex { id, ..vertex });
         id

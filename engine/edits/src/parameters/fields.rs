@@ -127,7 +127,7 @@ const FIELDS: &[(&str, Impact, &str)] = &[
     ("Rank", COMPARED, "partition_columns order end_column"),
     ("Rank", UNKNOWN, "start end"),
     ("Rank", RETENTION, "state_ttl_ms"),
-    ("Rank", INTERNAL, "output_rank input_retracts emit_update_before upsert_key"),
+    ("Rank", INTERNAL, "output_rank input_retracts emit_update_before upsert_key ends_output"),
     ("WindowRank", COMPARED, "partition_columns order"),
     ("WindowRank", UNKNOWN, "start end time_zone last_of_equal"),
     ("WindowRank", INTERNAL, "output_rank window_start_column window_end_column"),

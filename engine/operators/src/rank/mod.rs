@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use arrow::array::{AsArray, Int64Array, RecordBatch, UInt32Array};
 use arrow::compute::{cast, take_record_batch};
-use arrow::datatypes::{DataType, Int64Type, SchemaRef};
+use arrow::datatypes::{DataType, Int64Type, Schema, SchemaRef};
 use weir_dataflow::key::EncodedKeys;
 use weir_dataflow::{Batch, Error, OpenContext, Result};
 use weir_layout::tables::{self, Declare, Rows};
@@ -30,6 +30,8 @@ pub struct Rank {
     output: SchemaRef,
     keys: BatchKeys,
     touched: Touched,
+    /// With `ends_output`: whether all rows have arrived. `None` until the state has been read.
+    is_full: Option<bool>,
 }
 
 /// Partitions that a batch has changed.
@@ -90,6 +92,7 @@ impl KeyedOperator for Rank {
             output: context.output_schema.clone(),
             keys: BatchKeys::default(),
             touched: Touched::default(),
+            is_full: None,
         })
     }
 
@@ -114,7 +117,25 @@ impl KeyedOperator for Rank {
         if !changes.is_empty() {
             context.out.emit(self.output(&changes)?)?;
         }
+        self.check_full();
         self.rows.spill(&self.keys.distinct, &mut context.state)
+    }
+
+    /// The restored state may have all rows already, and no further input need come.
+    fn tick(&mut self, context: &mut Context<'_>) -> Result<()> {
+        if !self.spec.ends_output || self.is_full.is_some() {
+            return Ok(());
+        }
+        let no_key = rows_of(&Arc::new(Schema::empty()), Vec::new(), 1)?;
+        self.rows
+            .resolve_rows(&no_key, &mut self.keys, &mut context.state)?;
+        self.rows.group(&mut self.keys);
+        self.check_full();
+        self.rows.spill(&self.keys.distinct, &mut context.state)
+    }
+
+    fn is_complete(&self) -> bool {
+        self.is_full == Some(true)
     }
 }
 
@@ -141,6 +162,12 @@ fn ends(spec: &v1::Rank, batch: &RecordBatch) -> Result<Ends> {
 }
 
 impl Rank {
+    fn check_full(&mut self) {
+        if let Some(slot) = self.keys.slots.first().filter(|_| self.spec.ends_output) {
+            self.is_full = Some(self.rows.list(*slot).len() as u64 >= self.spec.end);
+        }
+    }
+
     /// Remembers what is shown of a row's partition before it changes.
     fn touch(&mut self, row: usize, end: usize) {
         if !std::mem::replace(&mut self.touched.seen[self.keys.groups[row] as usize], true) {

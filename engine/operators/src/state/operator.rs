@@ -85,6 +85,10 @@ pub trait KeyedOperator: Send + Sized + 'static {
         Ok(watermark_ms)
     }
 
+    fn is_complete(&self) -> bool {
+        false
+    }
+
     fn before_barrier(&mut self) {}
 
     fn has_more(&self) -> bool {
@@ -253,6 +257,10 @@ impl<O: KeyedOperator> Operator for Keyed<O> {
         self.run(runtime, |operator, context| {
             operator.watermark(watermark_ms, context)
         })
+    }
+
+    fn is_complete(&self) -> bool {
+        self.open.as_ref().is_some_and(|open| open.0.is_complete())
     }
 
     fn before_barrier(&mut self) {

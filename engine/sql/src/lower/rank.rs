@@ -74,6 +74,7 @@ impl Lowering<'_> {
                     upsert_key: self.row_key(&rank.input, &rank.partition),
                     emit_update_before: true,
                     state_ttl_ms: self.state_ttl_ms(),
+                    ends_output: false,
                 }),
                 "Rank",
             ),

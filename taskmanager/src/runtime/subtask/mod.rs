@@ -295,6 +295,10 @@ impl Subtask {
             let took = match &self.input {
                 _ if was_emitting => self.emit_more(now_ms).map(|()| true)?,
                 Input::Source { .. } => self.poll_source(now_ms)?,
+                Input::Channels(_) if !self.ended && self.chain.is_complete() => {
+                    self.forward_watermark(i64::MAX, now_ms)?;
+                    self.end_of_data(true, now_ms).map(|()| true)?
+                }
                 Input::Channels(_) => self.poll_pipeline_and_channels(now_ms)?,
                 Input::HandedOver => false,
             };
@@ -389,6 +393,15 @@ impl Subtask {
 
     fn handle(&mut self, event: GateEvent, now_ms: i64) -> Result<()> {
         match event {
+            // The output was complete before the input.
+            GateEvent::Batch { .. }
+            | GateEvent::Watermark(_)
+            | GateEvent::Idle
+            | GateEvent::Active
+                if self.ended =>
+            {
+                Ok(())
+            }
             GateEvent::Batch { input, batch } => {
                 self.meter
                     .count_in(batch.num_rows() as u64, batch.memory_bytes() as u64);
