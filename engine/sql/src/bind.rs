@@ -3,6 +3,7 @@
 mod aggregate;
 mod aliases;
 mod as_of;
+mod batch_time;
 mod call;
 mod changelog_conversion;
 mod changelog_normalize;

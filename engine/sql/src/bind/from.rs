@@ -11,6 +11,7 @@ use weir_proto::v1::WindowKind;
 
 use self::joins::reads_below;
 pub(super) use self::joins::{append, join_kind};
+use super::batch_time::{self, NullTime};
 use super::changelog_conversion::Conversion;
 use super::expr::Analyzer;
 use super::functions::is_built_in_function;
@@ -100,7 +101,7 @@ impl Binder<'_> {
                 Some(query) => aliased(self.query(query)?, None, None)?,
                 None => self.relation(table)?,
             };
-            let matches = match_recognize::plan(self.context, &clauses, input, &scope);
+            let matches = match_recognize::plan(self.context, &clauses, input, scope);
             return aliased(matches.map_err(|e| e.at(factor))?, None, alias);
         }
         match factor {
@@ -185,7 +186,7 @@ impl Binder<'_> {
             WindowKind::Session => "SESSION",
             WindowKind::Unspecified => return Err(SqlError::unsupported("this window type")),
         };
-        let (input, own) = match &tvf.input {
+        let (mut input, own) = match &tvf.input {
             TvfInput::Table(table) => (
                 self.named(table)?,
                 Some(relation_name(table)?.value.clone()),
@@ -193,7 +194,12 @@ impl Binder<'_> {
             TvfInput::Query(query) => (self.query(query)?, None),
         };
         let scope = Scope::of_relation(own.as_deref(), &input.columns);
-        let (time_column, _) = scope.resolve(std::slice::from_ref(&tvf.time_column))?;
+        let (described, _) = scope.resolve(std::slice::from_ref(&tvf.time_column))?;
+        let mut time_column = described;
+        if batch_time::is_plain_time(self.context, &input.columns[described]) {
+            time_column = input.columns.len();
+            input = batch_time::with_event_time(self.context, input, described, NullTime::Dropped)?;
+        }
         let processing_time = check_time_column(name, &input, time_column)
             .map_err(|error| error.at_location(tvf.time_column.span.start))?;
         let mut partition = Vec::with_capacity(tvf.partition_by.len());
@@ -203,7 +209,7 @@ impl Binder<'_> {
                 SqlError::new(format!("PARTITION BY of {name} accepts only column names")).at(expr)
             })?);
         }
-        let rel = assign(
+        let mut rel = assign(
             input,
             Window {
                 kind: tvf.kind,
@@ -215,6 +221,9 @@ impl Binder<'_> {
                 partition,
             },
         );
+        if time_column != described {
+            rel = batch_time::without_event_time(self.context, rel, time_column, described)?;
+        }
         aliased(rel, own.as_deref(), tvf.alias.as_ref())
     }
 }

@@ -9,6 +9,7 @@ use sqlparser::ast::{
 };
 use weir_proto::v1::WindowKind;
 
+use super::batch_time::{self, NullTime};
 use super::call::is_proctime;
 use super::expr::Analyzer;
 use super::from::{assign, check_time_column};
@@ -68,6 +69,13 @@ pub(super) fn rewrite(
     let named =
         read(context, &from.scope, function, kind, clock).map_err(|error| error.at(written))?;
     let mut window = named.clone();
+    if batch_time::is_plain_time(context, &from.input.columns[named.time_column]) {
+        window.time_column = from.input.columns.len();
+        from.input =
+            batch_time::with_event_time(context, from.input, named.time_column, NullTime::Dropped)?;
+        let added = from.input.columns[window.time_column].clone();
+        from.scope.columns.push(ScopeColumn::hidden(added));
+    }
     window.processing_time = check_time_column(&name_of(function), &from.input, window.time_column)
         .map_err(|e| e.at(written))?;
     let others: Vec<&Expr> = group_by.iter().filter(|expr| *expr != written).collect();

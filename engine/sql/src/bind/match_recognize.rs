@@ -11,6 +11,7 @@ use sqlparser::ast::{
 use weir_dataflow::types::{LogicalField, LogicalType};
 use weir_proto::v1::match_recognize::Skip;
 
+use super::batch_time::{self, NullTime};
 use super::expr::Analyzer;
 use super::match_values::{Values, resolve};
 use super::over_window::Direction;
@@ -85,8 +86,8 @@ pub(super) fn query_of(table: &TableFactor) -> Option<&ast::Query> {
 pub(super) fn plan(
     context: &PlanContext<'_>,
     clauses: &Clauses<'_>,
-    input: RelRef,
-    scope: &Scope,
+    mut input: RelRef,
+    mut scope: Scope,
 ) -> Result<RelRef> {
     if input.updating {
         return Err(SqlError::new(
@@ -100,9 +101,22 @@ pub(super) fn plan(
     let partition = clauses
         .partition_by
         .iter()
-        .map(|expr| plain_column(context, scope, expr, "PARTITION BY"));
+        .map(|expr| plain_column(context, &scope, expr, "PARTITION BY"));
     let partition = partition.collect::<Result<Vec<_>>>()?;
-    let (time, order) = order(context, clauses.order_by, scope)?;
+    let (mut time, mut order) = order(context, clauses.order_by, &scope)?;
+    if batch_time::is_plain_time(context, &input.columns[time]) {
+        // The timestamp may have more digits than event time.
+        let exact = SortKey {
+            column: time,
+            descending: false,
+            nulls_first: true,
+        };
+        order.insert(0, exact);
+        input = batch_time::with_event_time(context, input, time, NullTime::Epoch)?;
+        time = input.columns.len() - 1;
+        let added = Scope::of_relation(None, &input.columns[time..]);
+        scope.columns.extend(added.columns);
+    }
     let mut variables = Vec::new();
     flatten(clauses.pattern, &mut variables)?;
     let (definitions, within_ms) = definitions(clauses.definitions, &variables)?;
@@ -119,7 +133,7 @@ pub(super) fn plan(
         .map(|measure| Ok((values.take_out(&measure.expr)?, &measure.alias)))
         .collect::<Result<_>>()?;
 
-    let (input, values, value_columns) = resolve(context, values, input, scope, time)?;
+    let (input, values, value_columns) = resolve(context, values, input, &scope, time)?;
     let value_scope = Scope::of_relation(None, &value_columns);
     for (index, condition) in &conditions {
         let mut analyzer = Analyzer::new(context, &value_scope, "DEFINE")?;
@@ -205,7 +219,9 @@ fn order(
         ));
     };
     let place = &order_by[0];
-    match scope.columns[first.column].column.time {
+    let column = &scope.columns[first.column].column;
+    let plain = batch_time::is_plain_time(context, column).then_some(TimeAttribute::Rowtime);
+    match column.time.or(plain) {
         None => Err(SqlError::new(
             "You must specify either rowtime or proctime for order by as the first one.",
         )
