@@ -5,7 +5,7 @@ use datafusion_expr::Expr;
 use sqlparser::ast::{self, Spanned, TableFactor, TableVersion};
 use sqlparser::tokenizer::Location;
 use weir_dataflow::types::LogicalType;
-use weir_proto::v1::JoinKind;
+use weir_proto::v1::{JoinKind, WindowKind};
 
 use super::expr::Analyzer;
 use super::java::table;
@@ -48,7 +48,7 @@ impl Time {
         context: &PlanContext<'_>,
         factor: &TableFactor,
         written: &ast::Expr,
-        front: &Scope,
+        (first, front): (&Rel, &Scope),
     ) -> Result<Self> {
         // Flink takes the bare name for the function.
         let is_function = call::is_proctime(written)
@@ -73,6 +73,9 @@ impl Time {
         match (column.time, &column.field.logical_type) {
             (Some(TimeAttribute::Rowtime), _) => Ok(Self::Event(at)),
             (Some(TimeAttribute::Proctime), _) => Ok(Self::Processing),
+            (None, _) if at < first.columns.len() && is_event_time(first, at) => {
+                Ok(Self::Event(at))
+            }
             (None, LogicalType::TimestampLtz(3)) => Ok(Self::Derived(at, place)),
             (None, _) => Err(no_time_attribute(place)),
         }
@@ -83,6 +86,31 @@ fn no_time_attribute(place: Location) -> SqlError {
     SqlError::new("FOR SYSTEM_TIME AS OF requires a time attribute of the left table")
         .at_location(place)
         .hint("use a column that has a WATERMARK or is defined AS PROCTIME()")
+}
+
+/// Whether the watermark applies to a column. That includes the time column of a window function that does not hold rows back.
+fn is_event_time(rel: &Rel, column: usize) -> bool {
+    if rel.columns[column].time == Some(TimeAttribute::Rowtime) {
+        return true;
+    }
+    let in_input = |input: &Rel, at: usize| at < input.columns.len() && is_event_time(input, at);
+    match &rel.op {
+        RelOp::Calc {
+            input, projection, ..
+        } => as_input_ref(&projection[column]).is_some_and(|at| in_input(input, at)),
+        RelOp::WindowAssign { input, window } => {
+            window.kind != WindowKind::Session
+                && window.time_column == column
+                && in_input(input, column)
+        }
+        RelOp::Unnest(Unnest { input, .. }) => in_input(input, column),
+        RelOp::Join(join) => match join.shape {
+            JoinShape::Temporal { left, .. } => left == column && in_input(&join.left, column),
+            JoinShape::Lookup(_) => in_input(&join.left, column),
+            _ => false,
+        },
+        _ => false,
+    }
 }
 
 /// Whether a column holds a processing time that has passed a join or an aggregate such as MAX.
@@ -143,13 +171,13 @@ pub(super) fn version(factor: &TableFactor) -> Option<(TableFactor, &ast::Expr)>
 }
 
 impl Binder<'_> {
-    /// Plans the table. `whole` names the relations in front.
+    /// Plans the table. `front` has the first relation of FROM, and the names of all relations in front.
     pub(super) fn as_of(
         &mut self,
         (factor, time): (&TableFactor, &ast::Expr),
-        whole: &Scope,
+        front: (&Rel, &Scope),
     ) -> Result<(AsOf, Scope)> {
-        let time = Time::of(self.context, factor, time, whole)?;
+        let time = Time::of(self.context, factor, time, front)?;
         if let Time::Event(_) = time {
             let (rel, scope) = self.relation(factor)?;
             let lookup = None;
@@ -247,7 +275,7 @@ fn by_version(
     time: usize,
     conditions: Vec<Expr>,
 ) -> Result<RelRef> {
-    if left.columns[time].time != Some(TimeAttribute::Rowtime) {
+    if !is_event_time(&left, time) {
         return Err(SqlError::new(format!(
             "column '{}' in FOR SYSTEM_TIME AS OF is no longer a time attribute after an earlier \
              join",

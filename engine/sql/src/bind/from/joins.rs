@@ -22,7 +22,7 @@ use crate::context::PlanContext;
 use crate::error::{Result, SqlError};
 use crate::rel::expr::{self, conjuncts};
 use crate::rel::inputs::collect_inputs;
-use crate::rel::{RelRef, constant, filter_by};
+use crate::rel::{Rel, RelRef, constant, filter_by};
 
 /// What is joined with the relations in front of it.
 enum Item<'q> {
@@ -75,7 +75,7 @@ impl Binder<'_> {
             budget::spend(whole.columns.len())?;
             let (kind, constraint) = join_kind(operator).map_err(|error| error.at(factor))?;
             let (item, scope) = self
-                .item((factor, kind), &whole, ttls)
+                .item((factor, kind), (&joined.0, &whole), ttls)
                 .map_err(|error| explained(factor, error))?;
             let width = whole.columns.len();
             append(&mut whole, &scope).map_err(|error| error.at(factor))?;
@@ -197,11 +197,11 @@ impl Binder<'_> {
         }
     }
 
-    /// One more relation of FROM; `front`: those in front of it.
+    /// One more relation of FROM; `front`: those in front of it, which begin with `first`.
     fn item<'q>(
         &mut self,
         (factor, kind): (&'q TableFactor, JoinKind),
-        front: &Scope,
+        (first, front): (&Rel, &Scope),
         ttls: &[(String, u64)],
     ) -> Result<(Item<'q>, Scope)> {
         if let Some(unnested) = unnest::unnest(self.context, factor, front) {
@@ -228,7 +228,7 @@ impl Binder<'_> {
             return Ok((Item::Lateral(lateral), scope));
         }
         if let Some((table, time)) = as_of::version(factor) {
-            let (as_of, scope) = self.as_of((&table, time), front)?;
+            let (as_of, scope) = self.as_of((&table, time), (first, front))?;
             return Ok((Item::AsOf(as_of), scope));
         }
         let (rel, scope) = self.kept(factor, ttls)?;
