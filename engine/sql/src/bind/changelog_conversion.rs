@@ -8,11 +8,14 @@ use sqlparser::ast::{
 use weir_dataflow::RowKind;
 use weir_dataflow::types::{LogicalField, LogicalType};
 
+use super::expr::coerce;
 use super::signature::{Signature, TvfInput, call, plain_arguments};
+use crate::context::PlanContext;
 use crate::error::{Result, SqlError};
-use crate::rel::expr::column;
+use crate::rel::expr::{self, column};
+use crate::rel::inputs::input_ref;
 use crate::rel::sink::updating_node;
-use crate::rel::{ChangelogConversion, KINDS, Rel, RelOp, RelRef};
+use crate::rel::{ChangelogConversion, KINDS, Rel, RelOp, RelRef, expr_schema};
 
 /// A call as it is written.
 pub(super) struct Conversion {
@@ -20,6 +23,8 @@ pub(super) struct Conversion {
     pub input: TvfInput,
     code: Ident,
     codes: Vec<(String, RowKind)>,
+    /// `error_handling => 'SKIP'`
+    skips_unknown: bool,
 }
 
 impl Conversion {
@@ -41,9 +46,12 @@ impl Conversion {
         } else {
             "TO_CHANGELOG"
         };
+        let mut parameters = vec!["input", "op", "op_mapping"];
+        parameters.extend(from.then_some("error_handling"));
+        parameters.push("uid");
         let signature = Signature {
             name: function,
-            parameters: vec!["input", "op", "op_mapping", "uid"],
+            parameters,
             usage: format!(
                 "usage: {function}(input => TABLE t, op => DESCRIPTOR(column), op_mapping => \
                  MAP[...])"
@@ -72,8 +80,17 @@ impl Conversion {
             Some(map) => codes(from, &signature, map)?,
             None => KINDS.map(|(name, kind)| (name.to_owned(), kind)).to_vec(),
         };
+        let skips_unknown = match values[3].filter(|_| from) {
+            Some(mode) => match text(mode) {
+                Some("FAIL") => false,
+                Some("SKIP") => true,
+                _ => return Err(signature.wrong("error_handling", "'FAIL' or 'SKIP'", mode)),
+            },
+            None => false,
+        };
         Ok(Self {
             from,
+            skips_unknown,
             input,
             code,
             codes,
@@ -81,7 +98,7 @@ impl Conversion {
     }
 
     /// The relation that it makes of its input.
-    pub fn plan(self, input: RelRef) -> Result<RelRef> {
+    pub fn plan(self, context: &PlanContext<'_>, mut input: RelRef) -> Result<RelRef> {
         let mut columns = input.columns.clone();
         for column in &mut columns {
             column.time = None;
@@ -104,6 +121,12 @@ impl Conversion {
                 })?;
                 self.check_from(&input, &columns[place].field.logical_type)?;
                 columns.remove(place);
+                if self.skips_unknown {
+                    let codes = self.codes.iter().map(|(code, _)| expr::text(code));
+                    let is_known = input_ref(place).in_list(codes.collect(), false);
+                    let (is_known, _) = coerce(context, is_known, &expr_schema(&input.columns)?)?;
+                    input = Rel::filter(input, is_known);
+                }
                 Some(place)
             }
             false => {
@@ -165,6 +188,16 @@ impl Conversion {
     }
 }
 
+fn text(value: &Expr) -> Option<&str> {
+    match value {
+        Expr::Value(ValueWithSpan {
+            value: Value::SingleQuotedString(text),
+            ..
+        }) => Some(text),
+        _ => None,
+    }
+}
+
 /// MAP['kind, kind', 'code'] of TO_CHANGELOG, MAP['code, code', 'kind'] of FROM_CHANGELOG.
 fn codes(from: bool, signature: &Signature, map: &Expr) -> Result<Vec<(String, RowKind)>> {
     let texts = match map {
@@ -174,10 +207,7 @@ fn codes(from: bool, signature: &Signature, map: &Expr) -> Result<Vec<(String, R
         _ => None,
     };
     let text = |arg: &FunctionArg| match arg {
-        FunctionArg::Unnamed(FunctionArgExpr::Expr(Expr::Value(ValueWithSpan {
-            value: Value::SingleQuotedString(text),
-            ..
-        }))) => Some(text.clone()),
+        FunctionArg::Unnamed(FunctionArgExpr::Expr(value)) => text(value).map(str::to_owned),
         _ => None,
     };
     let texts: Option<Vec<String>> = texts.and_then(|args| args.iter().map(text).collect());

@@ -175,7 +175,7 @@ impl Binder<'_> {
             TvfInput::Query(query) => self.query(query)?,
         };
         let alias = signature::call(factor).and_then(|(_, _, alias)| alias);
-        aliased(conversion.plan(input)?, None, alias)
+        aliased(conversion.plan(self.context, input)?, None, alias)
     }
 
     fn window_function(&mut self, tvf: &WindowTvf) -> Result<Named> {
