@@ -339,19 +339,31 @@ fn fixed_partition(
         let wanted = &columns[position].0.field.logical_type;
         let (expr, given) =
             Analyzer::new(&context.without_user_functions(), &scope, "PARTITION")?.typed(value)?;
-        if !fits(&given.logical_type, wanted) {
-            return Err(SqlError::new(format!(
-                "partition column '{}' has type {wanted}, but the PARTITION value has type {}",
-                name.value, given.logical_type
+        let is_text =
+            |of: &LogicalType| matches!(of, LogicalType::Char(_) | LogicalType::VarChar(_));
+        let is_converted =
+            matches!(expr, Expr::Literal(..)) && is_text(&given.logical_type) != is_text(wanted);
+        let mismatch = || {
+            SqlError::new(format!(
+                "partition column '{}' has type {wanted}, but the PARTITION value {value} cannot be converted to it",
+                name.value
             ))
-            .hint("write a literal of that type, such as 7 or DATE '2026-01-31'")
-            .at(value));
+            .hint("write a value of that type, such as 7 or '2026-01-31'")
+            .at(value)
+        };
+        if !is_converted && !fits(&given.logical_type, wanted) {
+            return Err(mismatch());
         }
         let target = LogicalField::nullable(wanted.clone());
-        let expr = match given.logical_type == *wanted {
-            true => expr,
-            false => implicit_cast(context, expr, &target, &schema)?,
+        let expr = if given.logical_type == *wanted {
+            expr
+        } else {
+            implicit_cast(context, expr, &target, &schema).map_err(|_| mismatch())?
         };
+        // A cast that fails is not folded.
+        if is_converted && !matches!(expr, Expr::Literal(..)) {
+            return Err(mismatch());
+        }
         fixed.insert(position, expr);
     }
     Ok(fixed)
