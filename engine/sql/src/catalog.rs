@@ -23,7 +23,7 @@ use weir_connectors_api::ConnectorRegistry;
 use weir_dataflow::types::LogicalField;
 
 use crate::error::{Result, SqlError};
-use crate::statement::{CATALOG, DATABASE, Expression, parts, relation_name};
+use crate::statement::{CATALOG, DATABASE, Distribution, Expression, parts, relation_name};
 pub use entry::redacted;
 use functions::Functions;
 pub(crate) use functions::{Function, FunctionKey};
@@ -54,6 +54,8 @@ pub struct Table {
     pub primary_key: Vec<String>,
     /// CONSTRAINT name in front of the key; else the name is made of its columns.
     pub key_name: Option<String>,
+    /// No connector writes buckets, so such a table can only be read.
+    pub distribution: Option<Distribution>,
     pub partitioned_by: Vec<String>,
     pub comment: Option<String>,
     /// WITH (...), 'connector' included.

@@ -160,6 +160,7 @@ pub struct CreateTable {
     /// CONSTRAINT name of the key.
     pub key_name: Option<String>,
     pub comment: Option<String>,
+    pub distribution: Option<Distribution>,
     pub partitioned_by: Vec<Ident>,
     /// WITH (...), in order.
     pub options: Vec<(String, String)>,
@@ -169,6 +170,15 @@ pub struct CreateTable {
     pub query: Option<AsQuery>,
     /// [CREATE OR] REPLACE: one of this name goes.
     pub replace: Replace,
+}
+
+/// `DISTRIBUTED [BY [HASH | RANGE] (columns)] [INTO n BUCKETS]`
+#[derive(Debug, Clone, PartialEq)]
+pub struct Distribution {
+    /// `HASH` or `RANGE`. Without it, the connector chooses.
+    pub algorithm: Option<&'static str>,
+    pub columns: Vec<Ident>,
+    pub buckets: Option<u32>,
 }
 
 /// AS query behind CREATE TABLE: the table gets its columns, and a job writes its rows into it.
@@ -359,6 +369,8 @@ pub enum LikeFeature {
     All,
     /// Primary key.
     Constraints,
+    /// DISTRIBUTED BY
+    Distribution,
     /// Computed columns.
     Generated,
     /// Metadata columns.

@@ -56,6 +56,11 @@ pub(crate) fn bind(
     let at_target = |error: SqlError| error.at(&insert.target);
     let table = iceberg::with_catalog_options(catalog, &path, table.with_options(&insert.options));
     let table = table.map_err(at_target)?;
+    if table.distribution.is_some() {
+        let error = SqlError::unsupported("writing to a table that is DISTRIBUTED into buckets")
+            .hint("remove the clause, or copy the table with LIKE (EXCLUDING DISTRIBUTION)");
+        return Err(at_target(in_table(&table, error)));
+    }
     let columns = written_columns(&table);
     let warning = crossed_columns(context, &table, insert, &query, &columns);
     let rel = align(

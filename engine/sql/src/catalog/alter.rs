@@ -90,6 +90,10 @@ fn check_unused(table: &Table, names: &[Ident]) -> Result<()> {
         if table.partitioned_by.contains(&name.value) {
             return used("PARTITIONED BY".to_owned());
         }
+        let mut bucket_key = table.distribution.iter().flat_map(|own| &own.columns);
+        if bucket_key.any(|column| column.value == name.value) {
+            return used("DISTRIBUTED BY".to_owned());
+        }
         if let Some(watermark) = &table.watermark
             && (watermark.column == name.value || reads(&watermark.expr.tree, &name.value))
         {
@@ -164,6 +168,9 @@ fn modify(table: &mut Table, elements: &CreateTable, places: &[ColumnPlace]) -> 
     }
     if !elements.primary_key.is_empty() && table.primary_key.is_empty() {
         return Err(lacks("PRIMARY KEY"));
+    }
+    if let Some(distribution) = table.distribution.clone() {
+        ddl::distribution(table, &distribution)?;
     }
     key_and_watermark(table, elements)
 }

@@ -9,14 +9,14 @@ use super::{Catalog, Column, ColumnKind, Path, Relation, Table, Watermark, icebe
 use crate::budget;
 use crate::error::{Result, SqlError};
 use crate::statement::{
-    ColumnDefinition, ColumnDefinitionKind, CreateTable, LikeClause, LikeFeature, LikeStrategy,
-    WatermarkDefinition, relation_name,
+    ColumnDefinition, ColumnDefinitionKind, CreateTable, Distribution, LikeClause, LikeFeature,
+    LikeStrategy, WatermarkDefinition, relation_name,
 };
 
 /// The table that a CREATE TABLE makes.
 ///
 /// # Errors
-/// Columns that are there twice or not at all, and a missing connector. Options are checked by the connector when the table is used.
+/// Columns that are there twice or not at all. The connector and its options are checked when the table is used.
 pub(crate) fn resolve(create: &CreateTable, catalog: &Catalog) -> Result<Table> {
     let mut table = Table {
         name: relation_name(&create.name)?.value.clone(),
@@ -25,6 +25,7 @@ pub(crate) fn resolve(create: &CreateTable, catalog: &Catalog) -> Result<Table> 
         watermark: None,
         primary_key: Vec::new(),
         key_name: create.key_name.clone(),
+        distribution: None,
         partitioned_by: Vec::new(),
         comment: create.comment.clone(),
         options: Default::default(),
@@ -48,19 +49,14 @@ pub(crate) fn resolve(create: &CreateTable, catalog: &Catalog) -> Result<Table> 
         watermark(&mut table, declared)?;
     }
     primary_key(&mut table, &create.primary_key)?;
+    if let Some(declared) = &create.distribution {
+        distribution(&mut table, declared)?;
+    }
     partitions(&mut table, &create.partitioned_by)?;
     table.options.extend(create.options.iter().cloned());
     let path = catalog.path(&create.name)?;
     if !create.temporary && catalog.is_iceberg(&path.space.catalog) {
         iceberg::declare(&mut table, &path).map_err(|error| error.at(&create.name))?;
-    }
-    if !table.options.contains_key("connector") {
-        let error = SqlError::new(format!(
-            "table '{}' is missing the required option 'connector'",
-            table.name
-        ))
-        .hint("add WITH ('connector' = '...')");
-        return Err(error.at(&create.name));
     }
     Ok(table)
 }
@@ -195,6 +191,26 @@ pub(super) fn primary_key(table: &mut Table, names: &[Ident]) -> Result<()> {
     Ok(())
 }
 
+/// The columns of a bucket key must be physical.
+pub(super) fn distribution(table: &mut Table, declared: &Distribution) -> Result<()> {
+    check_twice(&declared.columns, "DISTRIBUTED BY")?;
+    for name in &declared.columns {
+        check_known(table, name)?;
+        let is_physical = |column: &Column| {
+            column.name == name.value && matches!(column.kind, ColumnKind::Physical(_))
+        };
+        if !table.columns.iter().any(is_physical) {
+            let error = SqlError::new(format!(
+                "DISTRIBUTED BY column '{}' must be a physical column",
+                name.value
+            ));
+            return Err(error.at_location(name.span.start));
+        }
+    }
+    table.distribution = Some(declared.clone());
+    Ok(())
+}
+
 fn partitions(table: &mut Table, names: &[Ident]) -> Result<()> {
     if names.is_empty() {
         return Ok(());
@@ -267,6 +283,14 @@ fn copy(
         }
         table.partitioned_by = source.partitioned_by.clone();
     }
+    if strategy(LikeFeature::Distribution) != LikeStrategy::Excluding
+        && source.distribution.is_some()
+    {
+        if create.distribution.is_some() {
+            return Err(both(create, "a distribution", "DISTRIBUTION"));
+        }
+        table.distribution.clone_from(&source.distribution);
+    }
     let options = strategy(LikeFeature::Options);
     if options == LikeStrategy::Excluding {
         return Ok(());
@@ -282,7 +306,7 @@ fn copy(
     Ok(())
 }
 
-/// A feature's own rule, else the one for ALL, else INCLUDING (OVERWRITING for options).
+/// A feature's own rule, else the one for ALL, else INCLUDING (OVERWRITING for options). As in Flink, ALL leaves out the distribution.
 fn strategy(like: &LikeClause, feature: LikeFeature) -> LikeStrategy {
     let rule = |feature| {
         like.rules
@@ -296,7 +320,7 @@ fn strategy(like: &LikeClause, feature: LikeFeature) -> LikeStrategy {
         LikeStrategy::Including
     };
     rule(feature)
-        .or_else(|| rule(LikeFeature::All))
+        .or_else(|| rule(LikeFeature::All).filter(|_| feature != LikeFeature::Distribution))
         .unwrap_or(default)
 }
 

@@ -2,7 +2,7 @@
 
 use super::{Column, ColumnKind, Table};
 use crate::quoting::{quoted, quoted_list, string};
-use crate::statement::Expression;
+use crate::statement::{Distribution, Expression};
 
 pub(crate) fn metadata_clause(name: &str, key: &str, is_virtual: bool) -> String {
     let mut text = "METADATA".to_owned();
@@ -11,6 +11,19 @@ pub(crate) fn metadata_clause(name: &str, key: &str, is_virtual: bool) -> String
     }
     if is_virtual {
         text.push_str(" VIRTUAL");
+    }
+    text
+}
+
+pub(crate) fn distribution_clause(distribution: &Distribution) -> String {
+    let mut text = "DISTRIBUTED".to_owned();
+    if !distribution.columns.is_empty() {
+        let names = Vec::from_iter(distribution.columns.iter().map(|name| name.value.clone()));
+        let algorithm = distribution.algorithm.unwrap_or_default();
+        text.push_str(&format!(" BY {algorithm}({})", quoted_list(&names)));
+    }
+    if let Some(buckets) = distribution.buckets {
+        text.push_str(&format!(" INTO {buckets} BUCKETS"));
     }
     text
 }

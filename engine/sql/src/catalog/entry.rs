@@ -63,6 +63,12 @@ fn table_sql(table: &Table) -> String {
         definition::table_elements(table, table.key_name.as_deref(), |expr| expr.text.clone());
     let elements = elements.join(", ");
     let mut sql = format!("CREATE TABLE {} ({elements})", quoting::quoted(&table.name));
+    if let Some(distribution) = &table.distribution {
+        sql.push_str(&format!(
+            " {}",
+            definition::distribution_clause(distribution)
+        ));
+    }
     if !table.partitioned_by.is_empty() {
         let columns = quoting::quoted_list(&table.partitioned_by);
         sql.push_str(&format!(" PARTITIONED BY ({columns})"));

@@ -11,8 +11,8 @@ use super::words::{self, accept, are_words, is_word_at};
 use super::{errors, reserved, types};
 use crate::error::SqlError;
 use crate::statement::{
-    AsQuery, ColumnDefinition, ColumnDefinitionKind, CreateTable, Expression, LikeClause,
-    LikeFeature, LikeRule, LikeStrategy, Replace, WatermarkDefinition,
+    AsQuery, ColumnDefinition, ColumnDefinitionKind, CreateTable, Distribution, Expression,
+    LikeClause, LikeFeature, LikeRule, LikeStrategy, Replace, WatermarkDefinition,
 };
 
 type Parsed<T> = Result<T, ParserError>;
@@ -28,6 +28,7 @@ pub(crate) fn empty() -> CreateTable {
         primary_key: Vec::new(),
         key_name: None,
         comment: None,
+        distribution: None,
         partitioned_by: Vec::new(),
         options: Vec::new(),
         like: None,
@@ -65,13 +66,16 @@ pub(crate) fn parse(
         words::end_of_list(parser)?;
     }
     table.comment = comment(parser)?;
-    if is_word_at(parser, 0, "DISTRIBUTED") {
-        return unsupported(parser, "DISTRIBUTED BY");
+    if accept(parser, "DISTRIBUTED") {
+        table.distribution = Some(distribution(parser)?);
     }
     if accept(parser, "PARTITIONED BY") {
         table.partitioned_by = words::column_list(parser)?;
     }
-    if accept(parser, "WITH") {
+    if are_words(parser, &["USING", "CONNECTION"]) {
+        return unsupported(parser, "USING CONNECTION");
+    }
+    if accept(parser, "WITH") && !parser.consume_tokens(&[Token::LParen, Token::RParen]) {
         table.options = options(parser)?;
     }
     if accept(parser, "LIKE") {
@@ -87,6 +91,33 @@ pub(crate) fn parse(
         return parser.expected("AS and a query", parser.peek_token());
     }
     Ok(table)
+}
+
+/// What follows DISTRIBUTED.
+fn distribution(parser: &mut Parser) -> Parsed<Distribution> {
+    let (mut algorithm, mut columns, mut buckets) = (None, Vec::new(), None);
+    if accept(parser, "BY") {
+        algorithm = ["HASH", "RANGE"]
+            .into_iter()
+            .find(|word| accept(parser, word));
+        columns = words::column_list(parser)?;
+    } else if !is_word_at(parser, 0, "INTO") {
+        return parser.expected("BY or INTO", parser.peek_token());
+    }
+    if accept(parser, "INTO") {
+        let place = parser.peek_token_ref().span.start;
+        buckets = Some(words::number(parser)?);
+        if buckets == Some(0) {
+            let error = SqlError::new("the number of buckets must be at least 1");
+            return errors::refuse(error.at_location(place));
+        }
+        words::expect(parser, "BUCKETS")?;
+    }
+    Ok(Distribution {
+        algorithm,
+        columns,
+        buckets,
+    })
 }
 
 /// `(a, b)`: names without types.
@@ -299,6 +330,7 @@ fn like_rule(parser: &mut Parser) -> Parsed<LikeRule> {
     {
         "ALL" => LikeFeature::All,
         "CONSTRAINTS" => LikeFeature::Constraints,
+        "DISTRIBUTION" => LikeFeature::Distribution,
         "GENERATED" => LikeFeature::Generated,
         "METADATA" => LikeFeature::Metadata,
         "OPTIONS" => LikeFeature::Options,
@@ -306,7 +338,7 @@ fn like_rule(parser: &mut Parser) -> Parsed<LikeRule> {
         "WATERMARKS" => LikeFeature::Watermarks,
         _ => {
             return parser.expected(
-                "ALL, CONSTRAINTS, GENERATED, METADATA, OPTIONS, PARTITIONS or WATERMARKS",
+                "ALL, CONSTRAINTS, DISTRIBUTION, GENERATED, METADATA, OPTIONS, PARTITIONS or WATERMARKS",
                 token,
             );
         }

@@ -69,6 +69,7 @@ pub(crate) fn numbers(count: usize) -> RelRef {
         watermark: None,
         primary_key: Vec::new(),
         key_name: None,
+        distribution: None,
         partitioned_by: Vec::new(),
         comment: None,
         options: BTreeMap::from(options.map(|(key, value)| (key.to_owned(), value))),

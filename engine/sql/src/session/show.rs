@@ -10,7 +10,7 @@ use weir_proto::v1::SqlTableColumn;
 use super::StatementResult;
 use crate::bind::functions;
 use crate::budget;
-use crate::catalog::definition::{metadata_clause, table_elements};
+use crate::catalog::definition::{distribution_clause, metadata_clause, table_elements};
 use crate::catalog::{Catalog, Column, ColumnKind, Path, Relation, Space, Table, View, alter};
 use crate::context::PlanContext;
 use crate::error::{Result, SqlError};
@@ -315,15 +315,17 @@ fn create_table(table: &Table, path: &Path, connectors: ConnectorRegistry) -> St
     if let Some(comment) = &table.comment {
         let _ = writeln!(text, "COMMENT {}", string(comment));
     }
+    if let Some(distribution) = &table.distribution {
+        let _ = writeln!(text, "{}", distribution_clause(distribution));
+    }
     if !table.partitioned_by.is_empty() {
         let names = quoted_list(&table.partitioned_by);
         let _ = writeln!(text, "PARTITIONED BY ({names})");
     }
-    let _ = writeln!(
-        text,
-        "WITH (\n  {}\n)",
-        options_list(&table.options, connectors)
-    );
+    if !table.options.is_empty() {
+        let options = options_list(&table.options, connectors);
+        let _ = writeln!(text, "WITH (\n  {options}\n)");
+    }
     text
 }
 
