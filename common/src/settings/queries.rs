@@ -15,6 +15,18 @@ settings! {
         impact: Results(FromNowOn),
         description: "The [session time zone](types.md#time-zones), such as `Europe/Berlin` or `GMT+08:00`.",
     }
+    COLUMN_EXPANSION: Option<String> = "table.column-expansion-strategy" {
+        kind: OneOf(&[
+            "EXCLUDE_DEFAULT_VIRTUAL_METADATA_COLUMNS",
+            "EXCLUDE_ALIASED_VIRTUAL_METADATA_COLUMNS",
+            "EXCLUDE_DEFAULT_VIRTUAL_METADATA_COLUMNS;EXCLUDE_ALIASED_VIRTUAL_METADATA_COLUMNS",
+            "EXCLUDE_ALIASED_VIRTUAL_METADATA_COLUMNS;EXCLUDE_DEFAULT_VIRTUAL_METADATA_COLUMNS",
+        ]),
+        default: Unset,
+        impact: Results(Compared),
+        description: "The virtual metadata columns that `*` leaves out, also in views: `EXCLUDE_DEFAULT_VIRTUAL_METADATA_COLUMNS` for those \
+            without `FROM 'key'`, `EXCLUDE_ALIASED_VIRTUAL_METADATA_COLUMNS` for those with it, or both, separated by `;`.",
+    }
     TOLERATED_SHARE: f64 = "table.exec.row-problems.tolerated-share" {
         kind: Share,
         default: Value("0.01"),

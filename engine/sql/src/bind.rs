@@ -7,6 +7,7 @@ mod batch_time;
 mod call;
 mod changelog_conversion;
 mod changelog_normalize;
+mod column_expansion;
 mod composite;
 mod correlation;
 pub(crate) mod dead_letters;

@@ -83,6 +83,8 @@ pub enum ColumnKind {
         field: LogicalField,
         /// The connector's key; the column's name if FROM is absent.
         key: String,
+        /// Declared with FROM.
+        is_aliased: bool,
         /// Not written by INSERT.
         is_virtual: bool,
     },

@@ -82,6 +82,12 @@ impl Binder<'_> {
     }
 
     pub(super) fn relation(&mut self, factor: &TableFactor) -> Result<Named> {
+        let (rel, mut scope) = self.factor(factor)?;
+        self.exclude_from_wildcard(factor, &mut scope);
+        Ok((rel, scope))
+    }
+
+    fn factor(&mut self, factor: &TableFactor) -> Result<Named> {
         if let Some(elements) = unnest::alone(self.context, factor) {
             return elements;
         }
@@ -147,11 +153,16 @@ impl Binder<'_> {
         }
     }
 
+    pub(super) fn named_cte(&self, name: &ObjectName) -> Option<&RelRef> {
+        match name.0.as_slice() {
+            [only] => self.cte(&only.as_ident()?.value),
+            _ => None,
+        }
+    }
+
     /// A common table expression, table or view.
     fn named(&mut self, name: &ObjectName) -> Result<RelRef> {
-        if let [part] = name.0.as_slice()
-            && let Some(rel) = part.as_ident().and_then(|ident| self.cte(&ident.value))
-        {
+        if let Some(rel) = self.named_cte(name) {
             return Ok(rel.clone());
         }
         match self.catalog.resolve(name)? {

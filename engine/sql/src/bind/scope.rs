@@ -39,6 +39,8 @@ pub(super) enum Naming {
     Free,
     /// The same; it stands for both sides of a USING, and comes first in `*`.
     Common,
+    /// The same, but `*` leaves it out.
+    Explicit,
     /// Only with its table's name: the other side of a USING stands for it.
     Qualified,
     /// Nothing: what a subquery was joined with.
@@ -210,7 +212,7 @@ impl Scope {
         for (index, entry) in self.columns.iter().enumerate() {
             let here = qualifier.is_none() || entry.qualifier.as_deref() == qualifier;
             let has_name = match entry.naming {
-                Naming::Free | Naming::Common => true,
+                Naming::Free | Naming::Common | Naming::Explicit => true,
                 Naming::Qualified => qualifier.is_some(),
                 Naming::Hidden => false,
             };

@@ -80,7 +80,10 @@ fn wildcard(scope: &Scope, qualifier: Option<&str>) -> Vec<SelectExpr> {
     let mut named: Vec<_> = entries
         .filter(|(_, entry)| match qualifier {
             None => matches!(entry.naming, Naming::Free | Naming::Common),
-            Some(_) => entry.naming != Naming::Hidden && entry.qualifier.as_deref() == qualifier,
+            Some(_) => {
+                !matches!(entry.naming, Naming::Hidden | Naming::Explicit)
+                    && entry.qualifier.as_deref() == qualifier
+            }
         })
         .collect();
     if qualifier.is_none() {

@@ -198,6 +198,7 @@ pub(super) fn written_columns(table: &Table) -> Vec<(Column, Option<String>)> {
                 field,
                 key,
                 is_virtual: false,
+                ..
             } => (field, Some(key.clone())),
             ColumnKind::Metadata { .. } | ColumnKind::Computed(_) => return None,
         };

@@ -27,7 +27,10 @@ fn pairs(constraint: &JoinConstraint, scope: &Scope, width: usize) -> Result<Vec
                 let name = &entry.column.name;
                 let mut same = left.iter().enumerate().filter(|(_, other)| {
                     other.column.name == *name
-                        && matches!(other.naming, Naming::Free | Naming::Common)
+                        && matches!(
+                            other.naming,
+                            Naming::Free | Naming::Common | Naming::Explicit
+                        )
                 });
                 match (same.next(), same.next()) {
                     (None, _) => {}
@@ -46,7 +49,11 @@ fn pair(column: &ObjectName, scope: &Scope, width: usize) -> Result<(usize, usiz
     let (left, right) = scope.columns.split_at(width);
     let find = |side: &[ScopeColumn]| {
         let mut found = side.iter().enumerate().filter(|(_, entry)| {
-            entry.column.name == name.value && matches!(entry.naming, Naming::Free | Naming::Common)
+            entry.column.name == name.value
+                && matches!(
+                    entry.naming,
+                    Naming::Free | Naming::Common | Naming::Explicit
+                )
         });
         match (found.next(), found.next()) {
             (Some((at, _)), None) => Ok(at),

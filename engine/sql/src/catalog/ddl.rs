@@ -94,6 +94,7 @@ pub(super) fn column(definition: &ColumnDefinition) -> Column {
             key: from
                 .clone()
                 .unwrap_or_else(|| definition.name.value.clone()),
+            is_aliased: from.is_some(),
             is_virtual: *is_virtual,
         },
         ColumnDefinitionKind::Computed(expr) => ColumnKind::Computed(expr.clone()),

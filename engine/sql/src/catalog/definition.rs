@@ -4,9 +4,9 @@ use super::{Column, ColumnKind, Table};
 use crate::quoting::{quoted, quoted_list, string};
 use crate::statement::{Distribution, Expression};
 
-pub(crate) fn metadata_clause(name: &str, key: &str, is_virtual: bool) -> String {
+pub(crate) fn metadata_clause(alias_of: Option<&str>, is_virtual: bool) -> String {
     let mut text = "METADATA".to_owned();
-    if key != name {
+    if let Some(key) = alias_of {
         text.push_str(&format!(" FROM {}", string(key)));
     }
     if is_virtual {
@@ -65,10 +65,11 @@ fn column_clause(column: &Column, sql: fn(&Expression) -> String) -> String {
         ColumnKind::Metadata {
             field,
             key,
+            is_aliased,
             is_virtual,
         } => format!(
             "{name} {field} {}",
-            metadata_clause(&column.name, key, *is_virtual)
+            metadata_clause(is_aliased.then_some(key), *is_virtual)
         ),
     };
     if let Some(comment) = &column.comment {

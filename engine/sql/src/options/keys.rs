@@ -45,10 +45,8 @@ const KEYS: &[(&str, Kind)] = &[
         "execution.checkpointing.storage",
         Only("filesystem", &["jobmanager"]),
     ),
-    (
-        "execution.checkpointing.incremental",
-        Only("true", &["false"]),
-    ),
+    // Checkpoints are incremental anyway, and restore the same state.
+    ("execution.checkpointing.incremental", Flag),
     (
         "execution.checkpointing.unaligned.forced",
         Only("false", &["true"]),
@@ -99,7 +97,6 @@ const KEYS: &[(&str, Kind)] = &[
         Unbuilt,
     ),
     ("table.sql-dialect", Only("default", &["hive"])),
-    ("table.column-expansion-strategy", Unbuilt),
     (
         "table.legacy-nested-row-nullability",
         Only("false", &["true"]),

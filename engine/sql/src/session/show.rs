@@ -271,8 +271,11 @@ pub(super) fn column_details(column: &ResolvedColumn, table: Option<&Table>) -> 
         ColumnKind::Physical(_) => None,
         ColumnKind::Computed(expr) => Some(format!("AS {}", expr.tree)),
         ColumnKind::Metadata {
-            key, is_virtual, ..
-        } => Some(metadata_clause(&column.name, key, *is_virtual)),
+            key,
+            is_aliased,
+            is_virtual,
+            ..
+        } => Some(metadata_clause(is_aliased.then_some(key), *is_virtual)),
     });
     let watermark = table
         .and_then(|table| table.watermark.as_ref())
