@@ -23,8 +23,9 @@ use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Span, Token};
 
 use super::words::{self, is_word_at};
-use super::{errors, forms, types};
+use super::{errors, forms, refused, types};
 use crate::budget::{self, STEPS_PER_SYNTAX_NODE};
+use crate::error::SqlError;
 
 /// Names keep their case; only backticks quote them.
 #[derive(Debug, Clone, Copy)]
@@ -96,6 +97,13 @@ impl Dialect for FlinkDialect {
             ("TRY_CAST", Token::LParen) => Some(cast(parser, CastKind::TryCast)),
             ("MAP", Token::LBracket) => Some(map_literal(parser)),
             ("TABLE", Token::Word(_)) => Some(table_argument(parser)),
+            ("TIMESTAMP", _) if words::are_words(parser, &["TIMESTAMP", "WITH", "LOCAL"]) => {
+                let error = SqlError::unsupported("a TIMESTAMP WITH LOCAL TIME ZONE literal")
+                    .hint("use CAST('...' AS TIMESTAMP_LTZ(3))");
+                Some(errors::refuse(
+                    error.at_location(parser.peek_token_ref().span.start),
+                ))
+            }
             (word, next) => forms::prefix(parser, word, &next),
         }
     }
@@ -138,6 +146,7 @@ fn map_literal(parser: &mut Parser) -> Result<Expr, ParserError> {
 
 /// `TABLE name [PARTITION BY a, b]`, or with the columns in parentheses.
 fn table_argument(parser: &mut Parser) -> Result<Expr, ParserError> {
+    refused::check_table_function(parser)?;
     let span = parser.peek_token_ref().span;
     parser.advance_token();
     let name = words::object_name(parser)?;

@@ -1,9 +1,10 @@
-//! Statements of Flink that are refused, each by its name.
+//! Statements and table functions of Flink that are refused, each by its name.
 
 use sqlparser::parser::{Parser, ParserError};
+use sqlparser::tokenizer::Token;
 
 use super::errors;
-use super::words::are_words;
+use super::words::{is_word, is_word_at};
 use crate::error::SqlError;
 
 /// Why a statement is refused.
@@ -17,7 +18,7 @@ enum Why {
 
 use Why::{Batch, Yet};
 
-/// First words, and what the statement is called.
+/// First words, and what the statement is called. `_` stands for a name, without which the word before it could be that of a table.
 const REFUSED: &[(&str, &str, Why)] = &[
     (
         "ALTER MATERIALIZED TABLE",
@@ -36,6 +37,12 @@ const REFUSED: &[(&str, &str, Why)] = &[
     ),
     ("ALTER CATALOG", "ALTER CATALOG", Yet("")),
     ("ALTER MODEL", "ALTER MODEL", Yet("")),
+    ("ALTER CONNECTION", "ALTER CONNECTION", Yet("")),
+    (
+        "CREATE OR ALTER MATERIALIZED TABLE",
+        "CREATE OR ALTER MATERIALIZED TABLE",
+        Yet(""),
+    ),
     ("CREATE OR ALTER", "CREATE OR ALTER", Yet("")),
     (
         "CREATE MATERIALIZED TABLE",
@@ -45,12 +52,29 @@ const REFUSED: &[(&str, &str, Why)] = &[
     ("CREATE MODEL", "CREATE MODEL", Yet("")),
     ("CREATE TEMPORARY MODEL", "CREATE MODEL", Yet("")),
     ("CREATE CONNECTION", "CREATE CONNECTION", Yet("")),
+    ("CREATE TEMPORARY CONNECTION", "CREATE CONNECTION", Yet("")),
+    (
+        "CREATE TEMPORARY SYSTEM CONNECTION",
+        "CREATE CONNECTION",
+        Yet(""),
+    ),
+    ("DROP CONNECTION", "DROP CONNECTION", Yet("")),
+    ("DROP TEMPORARY CONNECTION", "DROP CONNECTION", Yet("")),
+    (
+        "DROP TEMPORARY SYSTEM CONNECTION",
+        "DROP CONNECTION",
+        Yet(""),
+    ),
     (
         "DROP MATERIALIZED TABLE",
         "DROP MATERIALIZED TABLE",
         Yet(""),
     ),
     ("DROP MODEL", "DROP MODEL", Yet("")),
+    ("DROP TEMPORARY MODEL", "DROP MODEL", Yet("")),
+    ("SHOW CONNECTIONS", "SHOW CONNECTIONS", Yet("")),
+    ("SHOW CREATE CONNECTION", "SHOW CREATE CONNECTION", Yet("")),
+    ("SHOW CREATE MODEL", "SHOW CREATE MODEL", Yet("")),
     (
         "SHOW PROCEDURES",
         "SHOW PROCEDURES",
@@ -71,6 +95,9 @@ const REFUSED: &[(&str, &str, Why)] = &[
     ("DESCRIBE FUNCTION", "DESCRIBE FUNCTION", Yet("")),
     ("DESC FUNCTION", "DESCRIBE FUNCTION", Yet("")),
     ("DESCRIBE MODEL", "DESCRIBE MODEL", Yet("")),
+    ("DESC MODEL _", "DESCRIBE MODEL", Yet("")),
+    ("DESCRIBE CONNECTION _", "DESCRIBE CONNECTION", Yet("")),
+    ("DESC CONNECTION _", "DESCRIBE CONNECTION", Yet("")),
     (
         "USE MODULES",
         "USE MODULES",
@@ -105,8 +132,11 @@ const REFUSED: &[(&str, &str, Why)] = &[
 /// Fails if one of them begins here.
 pub(crate) fn check(parser: &Parser) -> Result<(), ParserError> {
     for (first_words, name, why) in REFUSED {
-        let first_words: Vec<&str> = first_words.split(' ').collect();
-        if are_words(parser, &first_words) {
+        let is_next = |(ahead, word)| match word {
+            "_" => matches!(parser.peek_nth_token_ref(ahead).token, Token::Word(_)),
+            _ => is_word_at(parser, ahead, word),
+        };
+        if first_words.split(' ').enumerate().all(is_next) {
             let place = parser.peek_token_ref().span.start;
             let error = match why {
                 Yet("") => SqlError::unsupported(name),
@@ -118,4 +148,24 @@ pub(crate) fn check(parser: &Parser) -> Result<(), ParserError> {
         }
     }
     Ok(())
+}
+
+/// Fails if the `TABLE t` that begins here is the first argument of a function for models or vectors.
+pub(crate) fn check_table_function(parser: &Parser) -> Result<(), ParserError> {
+    let earlier = (0..parser.index())
+        .rev()
+        .map(|index| parser.token_at(index));
+    let earlier = earlier.filter(|token| !matches!(token.token, Token::Whitespace(_)));
+    // `NAME (` or `NAME ( parameter =>`
+    let mut call = earlier
+        .take(4)
+        .skip_while(|token| token.token != Token::LParen);
+    let Some(function) = call.nth(1) else {
+        return Ok(());
+    };
+    let mut refused = ["ML_PREDICT", "ML_EVALUATE", "VECTOR_SEARCH"].into_iter();
+    match refused.find(|name| is_word(&function.token, name)) {
+        Some(name) => errors::refuse(SqlError::unsupported(name).at_location(function.span.start)),
+        None => Ok(()),
+    }
 }
