@@ -57,6 +57,17 @@ impl crate::v1::JobGraph {
             || self.python.is_some()
             || kinds.any(|kind| !kind.python_functions().is_empty())
     }
+
+    /// Whether a LIMIT lets the job finish before its sources end. Without a final checkpoint, that would lose the dead letters
+    /// that are on their way.
+    pub fn ends_at_limit(&self) -> bool {
+        let mut operators = self.vertices.iter().flat_map(|vertex| &vertex.chain);
+        let checkpoint = self.checkpoint.as_ref();
+        operators
+            .any(|operator| matches!(&operator.kind, Some(Kind::Rank(rank)) if rank.ends_output))
+            && (checkpoint.is_some_and(|config| !config.directory.is_empty())
+                || self.edges.iter().all(|edge| !edge.dead_letters))
+    }
 }
 
 impl Kind {

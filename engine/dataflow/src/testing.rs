@@ -402,6 +402,11 @@ impl Harness {
         }
     }
 
+    /// See [`Operator::is_complete`].
+    pub fn is_complete(&self) -> bool {
+        self.operator.is_complete()
+    }
+
     /// What the operator's working set takes.
     pub fn memory_bytes(&self) -> usize {
         self.operator.memory_bytes()

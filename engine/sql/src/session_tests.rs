@@ -1,3 +1,5 @@
+use weir_proto::v1::operator::Kind;
+
 use crate::testing::CONNECTORS;
 use crate::{
     Result, Session, SessionDefaults, SqlError, StatementResult, parse_script, plan_script,
@@ -386,6 +388,32 @@ fn only_an_append_only_result_has_a_row_limit() {
             StatementResult::Query(planned) => assert_eq!(planned.row_limit, expected, "{query}"),
             other => panic!("{other:?}"),
         }
+    }
+}
+
+#[test]
+fn a_limit_ends_its_output_only_if_all_sinks_end() {
+    let mut session = session();
+    let tables = "CREATE TABLE t (a BIGINT) WITH ('connector' = 'datagen');
+        CREATE TABLE o (a BIGINT) WITH ('connector' = 'blackhole');
+        CREATE VIEW v AS SELECT a FROM t LIMIT 4;";
+    run(&mut session, tables).unwrap();
+    for (query, expected) in [
+        ("SELECT a FROM t LIMIT 3 OFFSET 2", true),
+        ("SELECT COUNT(*) FROM v WHERE a > 0", true),
+        ("SELECT a FROM t ORDER BY a LIMIT 3", false),
+        ("SELECT COUNT(*) FROM t GROUP BY a LIMIT 3", false),
+        ("SELECT v.a FROM v JOIN t ON v.a = t.a", false),
+        ("SELECT a FROM v; INSERT INTO o SELECT a FROM t", false),
+    ] {
+        let script = format!("EXECUTE STATEMENT SET BEGIN INSERT INTO o {query}; END");
+        let StatementResult::Job(job) = run(&mut session, &script).unwrap() else {
+            panic!("{query} is no job");
+        };
+        let mut operators = job.graph.vertices.iter().flat_map(|vertex| &vertex.chain);
+        let ends = operators
+            .any(|operator| matches!(&operator.kind, Some(Kind::Rank(rank)) if rank.ends_output));
+        assert_eq!(ends, expected, "{query}");
     }
 }
 

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use weir_common::ids::{SubtaskId, VertexId};
 use weir_proto::v1;
 use weir_proto::v1::SubtaskState;
-use weir_proto::v1::operator::Kind;
 
 use super::kept::{Hit, Kept};
 use super::{Context, Input};
@@ -229,7 +228,7 @@ impl Execution {
     /// Whether a checkpoint would cover all input that matters. In a replay, only the sources report the end of a round.
     pub fn has_read_all(&self, graph: &v1::JobGraph) -> bool {
         if graph.replay.is_none() {
-            return self.all_ended() || (has_ending_limit(graph) && self.sinks_have_ended(graph));
+            return self.all_ended() || (graph.ends_at_limit() && self.sinks_have_ended(graph));
         }
         let fed: BTreeSet<u32> = graph.edges.iter().map(|edge| edge.target_vertex).collect();
         let mut states = self.states.iter();
@@ -238,34 +237,26 @@ impl Execution {
         })
     }
 
-    /// The dead-letter sink ends only with the sources. It need not, if a final checkpoint collects the letters that are on their way.
+    /// Except the dead-letter sink, which ends only with the sources.
     fn sinks_have_ended(&self, graph: &v1::JobGraph) -> bool {
-        let checkpoint = graph.checkpoint.as_ref();
-        let has_checkpoints = checkpoint.is_some_and(|config| !config.directory.is_empty());
-        let awaited = |vertex: u32| {
-            !graph.edges.iter().any(|edge| {
-                if edge.dead_letters {
-                    edge.target_vertex == vertex && has_checkpoints
-                } else {
-                    edge.source_vertex == vertex
-                }
-            })
-        };
+        let others = graph.edges.iter().map(|edge| {
+            if edge.dead_letters {
+                edge.target_vertex
+            } else {
+                edge.source_vertex
+            }
+        });
+        let others: BTreeSet<u32> = others.collect();
         let mut states = self.states.iter();
-        states
-            .all(|(subtask, state)| *state >= SubtaskState::EndOfData || !awaited(subtask.vertex.0))
+        states.all(|(subtask, state)| {
+            *state >= SubtaskState::EndOfData || others.contains(&subtask.vertex.0)
+        })
     }
 
     /// Those that have not reported that they run.
     pub fn missing(&self) -> usize {
         self.states.len() - self.running
     }
-}
-
-/// Whether the sinks can end before the sources.
-fn has_ending_limit(graph: &v1::JobGraph) -> bool {
-    let mut operators = graph.vertices.iter().flat_map(|vertex| &vertex.chain);
-    operators.any(|operator| matches!(&operator.kind, Some(Kind::Rank(rank)) if rank.ends_output))
 }
 
 /// The vertex' name, for people.

@@ -1,9 +1,11 @@
 //! `weir sql` in scripts and pipes: formats, init files, LIMIT and streaming.
 
 use std::io::{BufRead, BufReader};
+use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
+use weir_tests::cluster::{Cluster, ClusterOptions};
 use weir_tests::eventually::eventually;
 use weir_tests::process::{Process, weir};
 use weir_tests::rows::read_lines;
@@ -104,6 +106,74 @@ fn limit_ends_a_bounded_query_before_its_input_ends() {
             "{mode}"
         );
     }
+}
+
+fn file_sink(directory: &Path) -> String {
+    format!(
+        "CREATE TABLE o (n INT) WITH ('connector' = 'filesystem', 'path' = '{}', 'format' = 'csv');",
+        directory.display()
+    )
+}
+
+#[test]
+fn limit_finishes_an_insert_and_commits_its_rows() {
+    let directory = tempfile::tempdir().unwrap();
+    let checkpoints = format!(
+        "SET 'execution.checkpointing.dir' = '{}';",
+        directory.path().join("checkpoints").display()
+    );
+    let letters = format!(
+        "{checkpoints} CREATE TABLE letters (reason STRING) WITH ('connector' = 'blackhole');
+         SET 'table.exec.dead-letter-table' = 'letters';"
+    );
+    let batch = "SET 'execution.runtime-mode' = 'batch'; ALTER TABLE endless SET ('number-of-rows' = '1000000');";
+    let runs = [
+        ("", 3),
+        ("", 0),
+        (&checkpoints, 3),
+        (&letters, 3),
+        (batch, 3),
+    ];
+    for (number, (settings, limit)) in runs.into_iter().enumerate() {
+        let path = directory.path().join(number.to_string());
+        let insert = format!("INSERT INTO o SELECT n FROM endless LIMIT {limit};");
+        let script = format!("{ENDLESS} {} {settings} {insert}", file_sink(&path));
+        output(&["--parallelism", "2"], &script);
+        assert_eq!(read_lines(&path).unwrap(), vec!["7"; limit], "{settings}");
+    }
+}
+
+#[test]
+fn limit_finishes_an_insert_whose_sources_run_on_other_task_managers() {
+    let cluster = Cluster::start(ClusterOptions {
+        task_managers: 2,
+        slots: 1,
+        ..ClusterOptions::default()
+    })
+    .unwrap();
+    let path = cluster.dir.path().join("out");
+    let endless = ENDLESS.replace("'200'", "'1000000'");
+    let script = format!(
+        "{endless} {} INSERT INTO o SELECT n FROM endless LIMIT 5000;",
+        file_sink(&path)
+    );
+    let job = cluster.submit(&script, &["--parallelism", "2"]).unwrap();
+    cluster.wait_for_state(&job, "FINISHED", WAIT).unwrap();
+    assert_eq!(read_lines(&path).unwrap().len(), 5000);
+}
+
+#[test]
+fn static_partition_values_are_converted() {
+    let directory = tempfile::tempdir().unwrap();
+    let script = format!(
+        "CREATE TABLE o (n INT, d DATE, h INT, s STRING) PARTITIONED BY (d, h, s)
+         WITH ('connector' = 'filesystem', 'path' = '{}', 'format' = 'csv');
+         INSERT INTO o PARTITION (d = '2026-01-01', h = '07', s = 8) VALUES (1);",
+        directory.path().display()
+    );
+    output(&[], &script);
+    let partition = directory.path().join("d=2026-01-01/h=7/s=8");
+    assert_eq!(read_lines(&partition).unwrap(), ["1"]);
 }
 
 #[test]

@@ -49,6 +49,28 @@ fn push(harness: &mut Harness, text: &str) -> Vec<String> {
 }
 
 #[test]
+fn a_limit_is_complete_with_its_last_row_also_after_a_restore() {
+    let fixture = fixture(&v1::Rank {
+        partition_columns: Vec::new(),
+        order: Vec::new(),
+        ends_output: true,
+        ..spec(2, 3, false, false)
+    });
+    let restored = |harness: &mut Harness| {
+        let mut restored = fixture.restore(&harness.snapshot().unwrap());
+        restored.tick(0).unwrap();
+        restored
+    };
+    let mut harness = fixture.open();
+    assert_eq!(push(&mut harness, "1 1 a\n2 2 b"), ["+I 2 2 b"]);
+    let mut harness = restored(&mut harness);
+    assert!(!harness.is_complete());
+    assert_eq!(push(&mut harness, "3 1 c\n4 1 d"), ["+I 3 1 c"]);
+    assert!(harness.is_complete());
+    assert!(restored(&mut harness).is_complete());
+}
+
+#[test]
 fn numbers_of_later_rows_move_up() {
     let mut harness = fixture(&spec(1, 2, true, false)).open();
     assert_eq!(

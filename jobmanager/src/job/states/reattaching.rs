@@ -103,7 +103,9 @@ impl Reattaching {
             }
             Err(failure) if self.may_be_drained => return fail_after_drain(context, failure),
             // The old leader may have told the subtasks to finish.
-            Err(failure) if context.graph.bounded => return fail_at_end(context, failure),
+            Err(failure) if context.graph.bounded || context.graph.ends_at_limit() => {
+                return fail_at_end(context, failure);
+            }
             Err(failure) => return fail(context, failure),
             Ok(()) => {}
         }
