@@ -23,7 +23,7 @@ use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Span, Token};
 
 use super::words::{self, is_word_at};
-use super::{errors, forms, refused, types};
+use super::{errors, forms, types};
 use crate::budget::{self, STEPS_PER_SYNTAX_NODE};
 use crate::error::SqlError;
 
@@ -146,7 +146,6 @@ fn map_literal(parser: &mut Parser) -> Result<Expr, ParserError> {
 
 /// `TABLE name [PARTITION BY a, b]`, or with the columns in parentheses.
 fn table_argument(parser: &mut Parser) -> Result<Expr, ParserError> {
-    refused::check_table_function(parser)?;
     let span = parser.peek_token_ref().span;
     parser.advance_token();
     let name = words::object_name(parser)?;

@@ -95,6 +95,11 @@ const REFUSED: &[(&str, &str, Why)] = &[
     ("DESCRIBE FUNCTION", "DESCRIBE FUNCTION", Yet("")),
     ("DESC FUNCTION", "DESCRIBE FUNCTION", Yet("")),
     ("DESCRIBE MODEL", "DESCRIBE MODEL", Yet("")),
+    (
+        "DESCRIBE MATERIALIZED TABLE",
+        "DESCRIBE MATERIALIZED TABLE",
+        Yet(""),
+    ),
     ("DESC MODEL _", "DESCRIBE MODEL", Yet("")),
     ("DESCRIBE CONNECTION _", "DESCRIBE CONNECTION", Yet("")),
     ("DESC CONNECTION _", "DESCRIBE CONNECTION", Yet("")),
@@ -147,25 +152,27 @@ pub(crate) fn check(parser: &Parser) -> Result<(), ParserError> {
             return errors::refuse(error.at_location(place));
         }
     }
-    Ok(())
+    check_table_functions(parser)
 }
 
-/// Fails if the `TABLE t` that begins here is the first argument of a function for models or vectors.
-pub(crate) fn check_table_function(parser: &Parser) -> Result<(), ParserError> {
-    let earlier = (0..parser.index())
-        .rev()
-        .map(|index| parser.token_at(index));
-    let earlier = earlier.filter(|token| !matches!(token.token, Token::Whitespace(_)));
-    // `NAME (` or `NAME ( parameter =>`
-    let mut call = earlier
-        .take(4)
-        .skip_while(|token| token.token != Token::LParen);
-    let Some(function) = call.nth(1) else {
-        return Ok(());
-    };
-    let mut refused = ["ML_PREDICT", "ML_EVALUATE", "VECTOR_SEARCH"].into_iter();
-    match refused.find(|name| is_word(&function.token, name)) {
-        Some(name) => errors::refuse(SqlError::unsupported(name).at_location(function.span.start)),
-        None => Ok(()),
+/// Fails if the statement passes a table to a function for models or vectors.
+fn check_table_functions(parser: &Parser) -> Result<(), ParserError> {
+    let tokens = (parser.index()..).map(|index| parser.token_at(index));
+    let tokens = tokens.take_while(|token| !matches!(token.token, Token::SemiColon | Token::EOF));
+    let tokens =
+        Vec::from_iter(tokens.filter(|token| !matches!(token.token, Token::Whitespace(_))));
+    // `NAME ( TABLE t` or `NAME ( parameter => TABLE`
+    for call in tokens
+        .windows(5)
+        .filter(|call| call[1].token == Token::LParen)
+    {
+        let argument = &call[if call[3].token == Token::RArrow { 4 } else { 2 }].token;
+        let mut refused = ["ML_PREDICT", "ML_EVALUATE", "VECTOR_SEARCH"].into_iter();
+        if is_word(argument, "TABLE")
+            && let Some(name) = refused.find(|name| is_word(&call[0].token, name))
+        {
+            return errors::refuse(SqlError::unsupported(name).at_location(call[0].span.start));
+        }
     }
+    Ok(())
 }
