@@ -51,6 +51,10 @@ pub struct Stages {
     /// The version that reads the second delivery.
     pub edited: Option<Box<Case>>,
     pub may_refuse: bool,
+    /// Other rows are also correct if the verdict says so.
+    pub may_be_from_now_on: bool,
+    /// Paths below the folder of the case, and their content.
+    pub files: Vec<(String, String)>,
 }
 
 /// What must come out.
@@ -212,6 +216,13 @@ fn of_sections(name: &str, sections: Vec<Section<'_>>) -> anyhow::Result<Case> {
                 case.stages.get_or_insert_default().wait = Duration::from_secs(seconds.parse()?);
             }
             ["may", "refuse"] => case.stages.get_or_insert_default().may_refuse = true,
+            ["may", "be", "from", "now", "on"] => {
+                case.stages.get_or_insert_default().may_be_from_now_on = true
+            }
+            ["file", path] => {
+                let files = &mut case.stages.get_or_insert_default().files;
+                files.push(((*path).to_owned(), section.body));
+            }
             ["statements"] => case.statements += &section.body,
             ["sql"] => {
                 case.sql = section.body.trim_end().trim_end_matches(';').to_owned();

@@ -75,6 +75,11 @@ impl Runner {
         let mut previous = Vec::new();
         if stages.edited.is_some() {
             let savepoint = submitted.stop(place)?;
+            if stages.may_be_from_now_on
+                && self.is_from_now_on(place, &outside.script(last)?, &savepoint)?
+            {
+                return Ok(String::new());
+            }
             let arguments = [
                 "--parallelism",
                 &parallelism,
@@ -105,6 +110,19 @@ impl Runner {
         .ok();
         submitted.stop(place)?;
         difference()
+    }
+
+    fn is_from_now_on(
+        &self,
+        place: &Place<'_>,
+        script: &str,
+        savepoint: &str,
+    ) -> anyhow::Result<bool> {
+        let file = place.folder.join("edited.sql");
+        std::fs::write(&file, script)?;
+        let arguments = [&file.display().to_string(), "--diff", savepoint];
+        let plan = self.cluster.call("plan", &arguments)?;
+        Ok(plan.contains("Verdict: from now on"))
     }
 
     fn wait_for_rows(
@@ -145,6 +163,11 @@ impl<'a> Outside<'a> {
             .then(|| Service::postgres("staged"))
             .transpose()?;
         let outside = Self { place, database };
+        for (path, content) in &stages.files {
+            let path = place.folder.join(path);
+            std::fs::create_dir_all(path.parent().unwrap_or(place.folder))?;
+            std::fs::write(path, content)?;
+        }
         if is_keyed(stages) {
             let columns = stages
                 .sink_columns
@@ -198,6 +221,7 @@ impl<'a> Outside<'a> {
             options = format!("{options}, {}", stages.sink_options);
         }
         let statements = case.statements.replace("$JDBC", &jdbc);
+        let statements = statements.replace("$FOLDER", &folder.display().to_string());
         let (mut inserts, definitions): (Vec<&str>, Vec<&str>) = statements
             .lines()
             .partition(|line| line.starts_with("INSERT "));
