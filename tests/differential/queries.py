@@ -26,9 +26,10 @@ class Queries:
     def __init__(self, random):
         self.random = random
 
-    def any(self):
+    def any(self, is_batch=False):
         """The name of a query shape, and a query of that shape."""
-        weights = {
+        batch = {self.batch_window: 3, self.batch_pattern: 1}
+        streaming = {
             self.projection: 5,
             self.aggregation: 2,
             self.join: 4,
@@ -39,7 +40,11 @@ class Queries:
             self.over: 2,
             self.time_join: 1,
             self.deduplication: 1,
+            self.unnest: 2,
+            self.temporal_join: 1,
+            self.changelog_round_trip: 0.5,
         }
+        weights = batch if is_batch else streaming
         (shape,) = self.random.choices(list(weights), list(weights.values()))
         return shape.__name__, shape()
 
@@ -205,3 +210,46 @@ class Queries:
         scope = self.scope("x", columns=EVENT_COLUMNS)
         rows = sql(f"SELECT id, k, n FROM (SELECT *, {rank} FROM {self.pick('e', 'late')} AS x", self.where(scope), ") WHERE rn = 1")
         return rows if self.random.random() < 0.6 else sql("SELECT COUNT(*) AS total, SUM(n) AS n FROM (", rows, ")", simpler=[rows])
+
+    def unnest(self):
+        """Conditions read only the element, because Flink cannot plan others."""
+        element = Expressions(self.random, [("u.v", INT), ("u.w", STRING)])
+        row = "ROW<v INT, w STRING>"
+        function = f"UNNEST(ARRAY[CAST(ROW(x.n, x.s) AS {row}), CASE WHEN x.p THEN CAST(ROW(x.k, 'a') AS {row}) END]) AS u (v, w)"
+        source = sql(" FROM ", f"{self.pick(*'abcd')} AS x")
+        if self.random.random() < 0.5:
+            joined = sql(f" {self.pick('JOIN', 'LEFT JOIN', 'LEFT JOIN')} {function} ON ", self.pick("TRUE", element.condition(1), element.condition(1)))
+            return sql("SELECT x.id, u.v, u.w", source, joined, self.where(self.scope("x")))
+        lateral = sql("LATERAL (SELECT u.w", self.outputs(lambda: element.of(INT, 1), 1), f" FROM {function}", self.where(element, 0.8), ") AS l")
+        return sql("SELECT x.id, l.*", source, self.pick(sql(", ", lateral), sql(" LEFT JOIN ", lateral, " ON TRUE")))
+
+    def temporal_join(self):
+        window = f"TABLE({self.pick(*WINDOWS).format('e')})"
+        left, time = self.pick(("e", "ts"), (window, "ts"), (window, "ts"), (window, "window_time"))
+        more = self.sometimes(0.3, " AND ", self.scope("x", "y", columns=EVENT_COLUMNS).of(INT, 1), " > 0")
+        join = f"{self.pick('JOIN', 'LEFT JOIN')} versioned FOR SYSTEM_TIME AS OF x.{time} AS y ON x.id = y.id"
+        return sql(f"SELECT x.id, y.n FROM {left} AS x {join}", more)
+
+    def changelog_round_trip(self):
+        """All codes are valid, because Flink 2.3 ignores error_handling."""
+        changes = f"(SELECT * FROM TO_CHANGELOG(input => TABLE {self.pick(*'abc')}))"
+        function = f"FROM_CHANGELOG(input => {changes}, error_handling => '{self.pick('SKIP', 'FAIL')}')"
+        return sql(f"SELECT x.id, x.n FROM {function} AS x", self.where(self.scope("x")))
+
+    def batch_window(self):
+        table, scope = self.pick("a", "b"), self.scope("x")
+        values, keys = self.outputs(lambda: self.aggregate(scope), 2), self.sometimes(0.6, ", x.k")
+        function = self.pick(*WINDOWS).format(table).replace("(ts)", "(t)")
+        draw = self.random.random()
+        if draw < 0.2:
+            window = "(t, INTERVAL '1' DAY)"
+            return sql(f"SELECT TUMBLE_END{window} AS window_end", keys, values, f" FROM {table} AS x GROUP BY TUMBLE{window}", keys)
+        source = sql(f" FROM TABLE({function}) AS x", self.where(scope, 0.25))
+        if draw < 0.4:
+            return sql("SELECT x.id, window_start, window_time", source)
+        return sql("SELECT window_start, window_end", keys, values, source, " GROUP BY window_start, window_end", keys)
+
+    def batch_pattern(self):
+        clauses = sql(self.sometimes(0.5, "PARTITION BY k "), "ORDER BY t, id MEASURES A.id AS first_id, LAST(B.id) AS last_id, C.id AS next_id")
+        pattern = f"AFTER MATCH SKIP {self.pick('PAST LAST ROW', 'TO NEXT ROW')} PATTERN (A B{self.pick('', '+?', '{2}')} C)"
+        return sql(f"SELECT * FROM {self.pick('a', 'b')} MATCH_RECOGNIZE (", clauses, f" {pattern} DEFINE B AS B.n {self.pick(*COMPARISONS)} A.n)")

@@ -12,10 +12,11 @@ import weir_runner
 from case_file import Case
 from flink_oracle import FlinkError
 from queries import Queries
-from trial import Trial, shrink
+from trial import BATCH_MODE, Trial, shrink
 from weir_runner import WeirError
 
 QUERIES_PER_SEED = 10
+BATCH_SEED_INTERVAL = 10
 
 
 class Comparison:
@@ -29,10 +30,12 @@ class Comparison:
     def run_seed(self, seed):
         generator = random.Random(seed)
         inputs = tables.generate(generator)
-        queries = [Queries(generator).any() for _ in range(QUERIES_PER_SEED)]
-        answers = self.flink.ask_all(Case("\n" + "".join(table.text() for table in inputs)), [str(query) for _, query in queries])
+        is_batch = seed % BATCH_SEED_INTERVAL == 0
+        queries = [Queries(generator).any(is_batch) for _ in range(QUERIES_PER_SEED)]
+        case = Case("\n" + (BATCH_MODE if is_batch else "") + "".join(table.text() for table in inputs))
+        answers = self.flink.ask_all(case, [str(query) for _, query in queries])
         for number, ((shape, query), expected) in enumerate(zip(queries, answers, strict=True)):
-            trial = Trial.of(inputs, query, generator.choice([1, 3]))
+            trial = Trial.of(inputs, query, generator.choice([1, 3]), is_batch)
             self.outcomes[shape][self.judge(f"{shape}_{seed}_{number}", trial, expected)] += 1
 
     def judge(self, name, trial, expected):

@@ -54,7 +54,10 @@ class Table:
 
 
 def generate(random):
-    """`a` and `b` are append-only, `c` and `d` changelogs, `e` and `g` have event time, and `late` also has late rows."""
+    """`a` and `b` are append-only, `c` and `d` changelogs, `e` and `g` have event time, and `late` also has late rows.
+
+    `versioned` has event time and a primary key.
+    """
     return (
         plain(random, "a"),
         plain(random, "b"),
@@ -63,6 +66,7 @@ def generate(random):
         events(random, "e", late_share=0),
         events(random, "g", late_share=0),
         events(random, "late", late_share=0.25),
+        events(random, "versioned", late_share=0, key=", PRIMARY KEY (id) NOT ENFORCED"),
     )
 
 
@@ -95,7 +99,7 @@ def changelog(random, name, key):
     return Table(name, definition(PLAIN_COLUMNS) + key, tuple(records))
 
 
-def events(random, name, late_share):
+def events(random, name, late_share, key=""):
     """Times are unique within a table, because the order of rows with equal times is not defined."""
     start, second, times = datetime.datetime(2024, 3, 1, 10), 0, []
     for _ in range(random.randint(8, 24)):
@@ -104,5 +108,5 @@ def events(random, name, late_share):
         if second - behind not in times:
             times.append(second - behind)
     rows = (row(random, number, EVENT_COLUMNS) | {"ts": str(start + datetime.timedelta(seconds=time))} for number, time in enumerate(times))
-    columns = f"{definition(EVENT_COLUMNS)}, ts TIMESTAMP(3), WATERMARK FOR ts AS ts - INTERVAL '{WATERMARK_DELAY_S}' SECOND"
+    columns = f"{definition(EVENT_COLUMNS)}, ts TIMESTAMP(3), WATERMARK FOR ts AS ts - INTERVAL '{WATERMARK_DELAY_S}' SECOND{key}"
     return Table(name, columns, tuple((("+I", event),) for event in rows))

@@ -6,23 +6,27 @@ import re
 from case_file import Case, with_blanks
 from tree import Node, reductions
 
+BATCH_MODE = "== set\nexecution.runtime-mode = batch\n== no restore\nA batch job needs bounded input.\n"
+
 
 @dataclasses.dataclass(frozen=True)
 class Trial:
     tables: tuple
     query: Node
     parallelism: int
+    is_batch: bool
 
     @staticmethod
-    def of(tables, query, parallelism):
+    def of(tables, query, parallelism, is_batch):
         """Keeps the tables that the query reads. Which rows are late depends on the parallelism, so those run at 1."""
         used = set(re.findall(r"(?:FROM|JOIN|TABLE) (\w+)", str(query)))
-        return Trial(tuple(table for table in tables if table.name in used), query, 1 if "late" in used else parallelism)
+        return Trial(tuple(table for table in tables if table.name in used), query, 1 if "late" in used else parallelism, is_batch)
 
     def text(self, description="", rows=()):
         serial = "== no parallel\nThe input has late rows.\n" if any(table.name == "late" for table in self.tables) else ""
+        mode = BATCH_MODE if self.is_batch else ""
         expected = "".join(with_blanks(row) + "\n" for row in sorted(rows))
-        return f"{description}\n\n{serial}{''.join(table.text() for table in self.tables)}== sql\n{self.query}\n== expect\n{expected}"
+        return f"{description}\n\n{mode}{serial}{''.join(table.text() for table in self.tables)}== sql\n{self.query}\n== expect\n{expected}"
 
     def case(self):
         return Case(self.text())
@@ -38,7 +42,7 @@ class Trial:
     def smaller(self):
         for query in reductions(self.query):
             if len(str(query)) < len(str(self.query)):
-                yield Trial.of(self.tables, query, self.parallelism)
+                yield Trial.of(self.tables, query, self.parallelism, self.is_batch)
         for index, table in enumerate(self.tables):
             for subset in table.subsets():
                 yield dataclasses.replace(self, tables=(*self.tables[:index], subset, *self.tables[index + 1 :]))
