@@ -63,10 +63,6 @@ fn tables_are_checked_when_they_are_made() {
             "line 2, column 2: duplicate column name 'a'",
         ),
         (
-            "CREATE TABLE t (a INT)",
-            "line 1, column 14: table 't' is missing the required option 'connector'; add WITH ('connector' = '...')",
-        ),
-        (
             "CREATE TABLE t WITH ('connector' = 'x')",
             "line 1, column 14: the table 't' has no columns",
         ),

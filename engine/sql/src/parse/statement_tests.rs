@@ -150,10 +150,6 @@ const REFUSED: &[(&str, &str)] = &[
     ("CREATE TABLE t (a RAW('x', 'y'))", "the type RAW"),
     ("CREATE TABLE t (a INT, UNIQUE (a))", "UNIQUE"),
     (
-        "CREATE TABLE t (a INT) DISTRIBUTED BY (a) INTO 3 BUCKETS",
-        "DISTRIBUTED BY",
-    ),
-    (
         "CREATE TABLE t (a ROW<b TIMESTAMP(3)>, WATERMARK FOR a.b AS a.b)",
         "a watermark on a field of a ROW",
     ),

@@ -4,7 +4,7 @@ use weir_connectors::CONNECTORS;
 use weir_edits::judge;
 
 use super::restore::manifest;
-use super::verdicts::{BY_BUYER, TABLES, TOTALS, check, plan};
+use super::verdicts::{BY_BUYER, TABLES, TOTALS, check, plan, verdict};
 
 const WINDOWS: &str = "INSERT INTO keyed SELECT shop, SUM(amount) FROM TUMBLE(TABLE sales, DESCRIPTOR(ts), INTERVAL '10' MINUTE) \
                        GROUP BY shop, window_start, window_end";
@@ -256,5 +256,44 @@ fn a_time_to_live_belongs_to_its_input() {
             ("('r' =", "('v' ="),
             "expired state does not return",
         )],
+    );
+}
+
+#[test]
+fn an_edit_of_which_rows_a_table_function_yields_is_not_exact() {
+    let sum =
+        |from: &str| format!("INSERT INTO keyed SELECT shop, SUM(x) FROM {from} GROUP BY shop");
+    let joined = &sum("sales LEFT JOIN UNNEST(ARRAY[shop, amount]) AS u (x) ON x > 1");
+    let lateral = &sum(
+        "sales LEFT JOIN LATERAL (SELECT y + 1 AS x FROM UNNEST(ARRAY[shop, amount]) AS u (y) WHERE y > shop) ON TRUE",
+    );
+    let changes = &sum(
+        "FROM_CHANGELOG(input => (SELECT code AS op, shop, amount AS x FROM sales), error_handling => 'SKIP')",
+    );
+    let versions = &format!(
+        "CREATE TABLE rates (id INT, x INT, ts TIMESTAMP(3), WATERMARK FOR ts AS ts, PRIMARY KEY (id) NOT ENFORCED)
+         WITH ('connector' = 'filesystem', 'path' = '/rates', 'format' = 'debezium-json'); {}",
+        sum("TUMBLE(TABLE sales, DESCRIPTOR(ts), INTERVAL '1' HOUR) s JOIN rates FOR SYSTEM_TIME AS OF s.ts ON id = shop")
+    );
+    for (insert, from, to) in [
+        (joined, "x > 1", "x > 2"),
+        (joined, "x > 1", "amount > 1"),
+        (joined, "x > 1", "TRUE"),
+        (joined, "ON x > 1", "ON TRUE WHERE x > 1"),
+        (lateral, "y > shop", "y > amount"),
+        (lateral, "y + 1", "y + 2"),
+        (
+            changes,
+            "'SKIP'",
+            "'SKIP', op_mapping => MAP['INSERT', 'INSERT', 'DELETE', 'DELETE']",
+        ),
+        (versions, "AS OF s.ts", "AS OF s.window_time"),
+    ] {
+        let found = verdict(insert, &[(from, to)]);
+        assert_ne!(found, "exact", "{insert}: {from} to {to}");
+    }
+    check(
+        "exact",
+        &[(joined, ("(x) ON x > 1", "(x) ON (u.x > 1)"), "")],
     );
 }

@@ -37,7 +37,7 @@ pub fn plan(script: &str) -> JobGraph {
 }
 
 /// Makes the edits one after the other, and returns the last verdict.
-fn verdict(insert: &str, edits: &[(&str, &str)]) -> String {
+pub fn verdict(insert: &str, edits: &[(&str, &str)]) -> String {
     let mut script = format!("{TABLES}{insert};");
     let (mut old, mut text) = (plan(&script), String::new());
     for (from, to) in edits {

@@ -51,6 +51,7 @@ const QUERIES: &[(&str, &str)] = &[
     ("", "SELECT k, t, n FROM e MATCH_RECOGNIZE (PARTITION BY k ORDER BY ts MEASURES LAST(B.ts) AS t, SUM(A.v) AS n
           PATTERN (A+ B) WITHIN INTERVAL '9' SECOND DEFINE A AS A.v < 3, B AS B.v >= 3)"),
     ("", "SELECT k, x, COUNT(*) FROM c0, UNNEST(ARRAY[v, k]) AS t (x) GROUP BY k, x"),
+    ("", "SELECT k, x, COUNT(*) FROM c0 LEFT JOIN UNNEST(ARRAY[v, k]) AS t (x) ON x > 1 AND x <> k GROUP BY k, x"),
 ];
 
 /// All edits take minutes, so the short tier has every `step`th of these.
