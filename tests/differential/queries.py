@@ -220,7 +220,8 @@ class Queries:
         if self.random.random() < 0.5:
             joined = sql(f" {self.pick('JOIN', 'LEFT JOIN', 'LEFT JOIN')} {function} ON ", self.pick("TRUE", element.condition(1), element.condition(1)))
             return sql("SELECT x.id, u.v, u.w", source, joined, self.where(self.scope("x")))
-        lateral = sql("LATERAL (SELECT u.w", self.outputs(lambda: element.of(INT, 1), 1), f" FROM {function}", self.where(element, 0.8), ") AS l")
+        # Flink bug: the SELECT list of the subquery is ignored.
+        lateral = sql(f"LATERAL (SELECT u.v, u.w FROM {function}", self.where(element, 0.8), ") AS l")
         return sql("SELECT x.id, l.*", source, self.pick(sql(", ", lateral), sql(" LEFT JOIN ", lateral, " ON TRUE")))
 
     def temporal_join(self):

@@ -136,6 +136,7 @@ fn limit_finishes_an_insert_and_commits_its_rows() {
     ];
     for (number, (settings, limit)) in runs.into_iter().enumerate() {
         let path = directory.path().join(number.to_string());
+        std::fs::create_dir(&path).unwrap();
         let insert = format!("INSERT INTO o SELECT n FROM endless LIMIT {limit};");
         let script = format!("{ENDLESS} {} {settings} {insert}", file_sink(&path));
         output(&["--parallelism", "2"], &script);
@@ -146,6 +147,7 @@ fn limit_finishes_an_insert_and_commits_its_rows() {
 #[test]
 fn limit_finishes_an_insert_whose_sources_run_on_other_task_managers() {
     let cluster = Cluster::start(ClusterOptions {
+        job_managers: 1,
         task_managers: 2,
         slots: 1,
         ..ClusterOptions::default()
