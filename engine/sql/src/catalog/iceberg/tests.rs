@@ -132,7 +132,10 @@ fn what_needs_the_external_catalog_is_refused() {
             "CREATE TABLE u (a INT) WITH ('connector' = 'print')",
             "TEMPORARY",
         ),
-        ("CREATE TEMPORARY TABLE u (a INT)", "option 'connector'"),
+        (
+            "CREATE TEMPORARY TABLE u (a INT); SELECT a FROM u",
+            "option 'connector'",
+        ),
         (
             "INSERT INTO t /*+ OPTIONS('uri' = 'x') */ VALUES (1, 'x')",
             "cannot override the option 'uri'",
