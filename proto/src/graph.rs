@@ -57,14 +57,26 @@ impl crate::v1::JobGraph {
             || self.python.is_some()
             || kinds.any(|kind| !kind.python_functions().is_empty())
     }
+
+    /// Whether a LIMIT lets the job finish before its sources end. Without a final checkpoint, that would lose the dead letters
+    /// that are on their way.
+    pub fn ends_at_limit(&self) -> bool {
+        let mut operators = self.vertices.iter().flat_map(|vertex| &vertex.chain);
+        let checkpoint = self.checkpoint.as_ref();
+        operators
+            .any(|operator| matches!(&operator.kind, Some(Kind::Rank(rank)) if rank.ends_output))
+            && (checkpoint.is_some_and(|config| !config.directory.is_empty())
+                || self.edges.iter().all(|edge| !edge.dead_letters))
+    }
 }
 
 impl Kind {
-    /// The filter and the projection of a source or a Calc.
+    /// The filter and the projection of a source or a Calc, or the condition of an UNNEST.
     pub fn row_expressions(&self) -> impl Iterator<Item = &Expr> {
         let (filter, projection) = match self {
             Self::Source(source) => (source.filter.as_ref(), &source.projection[..]),
             Self::Calc(calc) => (calc.filter.as_ref(), &calc.projection[..]),
+            Self::Unnest(unnest) => (unnest.condition.as_ref(), &[][..]),
             _ => (None, &[][..]),
         };
         filter

@@ -3,9 +3,11 @@
 mod aggregate;
 mod aliases;
 mod as_of;
+mod batch_time;
 mod call;
 mod changelog_conversion;
 mod changelog_normalize;
+mod column_expansion;
 mod composite;
 mod correlation;
 pub(crate) mod dead_letters;

@@ -225,15 +225,31 @@ impl Execution {
         self.ended == self.states.len()
     }
 
-    /// Whether a checkpoint would cover all input. In a replay, only the sources report the end of a round.
+    /// Whether a checkpoint would cover all input that matters. In a replay, only the sources report the end of a round.
     pub fn has_read_all(&self, graph: &v1::JobGraph) -> bool {
         if graph.replay.is_none() {
-            return self.all_ended();
+            return self.all_ended() || (graph.ends_at_limit() && self.sinks_have_ended(graph));
         }
         let fed: BTreeSet<u32> = graph.edges.iter().map(|edge| edge.target_vertex).collect();
         let mut states = self.states.iter();
         states.all(|(subtask, state)| {
             *state >= SubtaskState::EndOfData || fed.contains(&subtask.vertex.0)
+        })
+    }
+
+    /// Except the dead-letter sink, which ends only with the sources.
+    fn sinks_have_ended(&self, graph: &v1::JobGraph) -> bool {
+        let others = graph.edges.iter().map(|edge| {
+            if edge.dead_letters {
+                edge.target_vertex
+            } else {
+                edge.source_vertex
+            }
+        });
+        let others: BTreeSet<u32> = others.collect();
+        let mut states = self.states.iter();
+        states.all(|(subtask, state)| {
+            *state >= SubtaskState::EndOfData || others.contains(&subtask.vertex.0)
         })
     }
 

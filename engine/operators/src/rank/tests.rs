@@ -30,6 +30,7 @@ fn spec(start: u64, end: u64, output_rank: bool, retracts: bool) -> v1::Rank {
         emit_update_before: true,
         state_ttl_ms: 0,
         upsert_key: None,
+        ends_output: false,
     }
 }
 
@@ -45,6 +46,28 @@ fn rows(text: &str) -> Batch {
 fn push(harness: &mut Harness, text: &str) -> Vec<String> {
     harness.push(0, rows(text)).unwrap();
     harness.rows().unwrap()
+}
+
+#[test]
+fn a_limit_is_complete_with_its_last_row_also_after_a_restore() {
+    let fixture = fixture(&v1::Rank {
+        partition_columns: Vec::new(),
+        order: Vec::new(),
+        ends_output: true,
+        ..spec(2, 3, false, false)
+    });
+    let restored = |harness: &mut Harness| {
+        let mut restored = fixture.restore(&harness.snapshot().unwrap());
+        restored.tick(0).unwrap();
+        restored
+    };
+    let mut harness = fixture.open();
+    assert_eq!(push(&mut harness, "1 1 a\n2 2 b"), ["+I 2 2 b"]);
+    let mut harness = restored(&mut harness);
+    assert!(!harness.is_complete());
+    assert_eq!(push(&mut harness, "3 1 c\n4 1 d"), ["+I 3 1 c"]);
+    assert!(harness.is_complete());
+    assert!(restored(&mut harness).is_complete());
 }
 
 #[test]

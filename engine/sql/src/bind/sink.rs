@@ -56,6 +56,11 @@ pub(crate) fn bind(
     let at_target = |error: SqlError| error.at(&insert.target);
     let table = iceberg::with_catalog_options(catalog, &path, table.with_options(&insert.options));
     let table = table.map_err(at_target)?;
+    if table.distribution.is_some() {
+        let error = SqlError::unsupported("writing to a table that is DISTRIBUTED into buckets")
+            .hint("remove the clause, or copy the table with LIKE (EXCLUDING DISTRIBUTION)");
+        return Err(at_target(in_table(&table, error)));
+    }
     let columns = written_columns(&table);
     let warning = crossed_columns(context, &table, insert, &query, &columns);
     let rel = align(
@@ -232,6 +237,7 @@ pub(super) fn written_columns(table: &Table) -> Vec<(Column, Option<String>)> {
                 field,
                 key,
                 is_virtual: false,
+                ..
             } => (field, Some(key.clone())),
             ColumnKind::Metadata { .. } | ColumnKind::Computed(_) => return None,
         };
@@ -378,19 +384,31 @@ fn fixed_partition(
         let wanted = &columns[position].0.field.logical_type;
         let (expr, given) =
             Analyzer::new(&context.without_user_functions(), &scope, "PARTITION")?.typed(value)?;
-        if !fits(&given.logical_type, wanted) {
-            return Err(SqlError::new(format!(
-                "partition column '{}' has type {wanted}, but the PARTITION value has type {}",
-                name.value, given.logical_type
+        let is_text =
+            |of: &LogicalType| matches!(of, LogicalType::Char(_) | LogicalType::VarChar(_));
+        let is_converted =
+            matches!(expr, Expr::Literal(..)) && is_text(&given.logical_type) != is_text(wanted);
+        let mismatch = || {
+            SqlError::new(format!(
+                "partition column '{}' has type {wanted}, but the PARTITION value {value} cannot be converted to it",
+                name.value
             ))
-            .hint("write a literal of that type, such as 7 or DATE '2026-01-31'")
-            .at(value));
+            .hint("write a value of that type, such as 7 or '2026-01-31'")
+            .at(value)
+        };
+        if !is_converted && !fits(&given.logical_type, wanted) {
+            return Err(mismatch());
         }
         let target = LogicalField::nullable(wanted.clone());
-        let expr = match given.logical_type == *wanted {
-            true => expr,
-            false => implicit_cast(context, expr, &target, &schema)?,
+        let expr = if given.logical_type == *wanted {
+            expr
+        } else {
+            implicit_cast(context, expr, &target, &schema).map_err(|_| mismatch())?
         };
+        // A cast that fails is not folded.
+        if is_converted && !matches!(expr, Expr::Literal(..)) {
+            return Err(mismatch());
+        }
         fixed.insert(position, expr);
     }
     Ok(fixed)
