@@ -9,12 +9,12 @@ use weir_common::config::Config;
 use weir_common::problem::{ErrorCode, Problem};
 use weir_proto::v1;
 
-use super::args::{NameArgs, duration};
 use super::text::warn;
 use crate::args::OutputFormat;
+use crate::args::{NameArgs, duration};
 use crate::client::connect;
-use crate::listing::{lines, table, time};
-use crate::terminal::printable;
+use crate::output::listing::{lines, table, time};
+use crate::output::terminal::printable;
 
 #[derive(Debug, Clone, Args)]
 pub struct DeadLettersArgs {

@@ -25,7 +25,7 @@ const APP_GROUPS: &[Group] = &[
     ),
     (
         "Inspection commands",
-        "list status logs sample state stacks",
+        "list status logs dead-letters sample state stacks",
     ),
     ("Control commands", "start stop rescale tag delete"),
     (
