@@ -24,7 +24,7 @@ CREATE TABLE logins (
   success BOOLEAN,
   event_time TIMESTAMP(3),
   -- Events may be up to 5 seconds out of order within a partition. A window closes when every
-  -- partition has passed its end; see docs/connectors/kafka-source.md if some partitions receive no data.
+  -- partition has passed its end; see docs/connectors/kafka.md if some partitions receive no data.
   WATERMARK FOR event_time AS event_time - INTERVAL '5' SECOND
 ) WITH (
   'connector' = 'kafka',
