@@ -1,7 +1,9 @@
 //! Accessors for fields that are in several places of a job graph.
 
 use crate::v1::operator::Kind;
-use crate::v1::{ChangelogMode, Expr, OperatorProperties, PythonFunction, Source};
+use crate::v1::{
+    ChangelogMode, Expr, OperatorProperties, PythonFunction, Source, WindowAggregate, WindowAssign,
+};
 
 /// One body for shared and mutable access.
 macro_rules! python_functions {
@@ -58,6 +60,11 @@ impl crate::v1::JobGraph {
             || kinds.any(|kind| !kind.python_functions().is_empty())
     }
 
+    /// Whether the job ends without being stopped.
+    pub fn finishes(&self) -> bool {
+        self.bounded || self.ends_at_limit()
+    }
+
     /// Whether a LIMIT lets the job finish before its sources end. Without a final checkpoint, that would lose the dead letters
     /// that are on their way.
     pub fn ends_at_limit(&self) -> bool {
@@ -82,6 +89,21 @@ impl Kind {
         filter
             .into_iter()
             .chain(projection.iter().flat_map(|column| &column.expr))
+    }
+
+    /// Whether the result depends on when the rows arrive.
+    pub fn uses_processing_time(&self) -> bool {
+        match self {
+            Self::WindowAssign(WindowAssign { window, .. })
+            | Self::WindowAggregate(WindowAggregate { window, .. }) => {
+                window.is_some_and(|window| window.processing_time)
+            }
+            Self::OverAggregate(spec) => spec.processing_time,
+            Self::IntervalJoin(spec) => spec.processing_time,
+            Self::MatchRecognize(spec) => spec.processing_time,
+            Self::Deduplicate(spec) => spec.time_column.is_none(),
+            _ => false,
+        }
     }
 
     /// The function of each Python call that the operator makes.

@@ -31,7 +31,7 @@ pub fn warning(graph: &v1::JobGraph, connectors: ConnectorRegistry) -> Option<St
         .as_ref()
         .is_some_and(|it| it.interval_ms > 0);
     // A bounded job commits when it ends, and can simply be run again.
-    if graph.bounded || graph.ends_at_limit() || has_checkpoints {
+    if graph.finishes() || has_checkpoints {
         return None;
     }
     let exactly_once = exactly_once_sinks(graph, connectors);

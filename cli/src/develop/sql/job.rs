@@ -44,7 +44,7 @@ impl Job {
         Self {
             prints: prints && cluster.temporary_checkpoints.is_some(),
             progress: Progress::new(&job.graph),
-            bounded: job.graph.bounded,
+            bounded: job.graph.finishes(),
             name: job.graph.name,
             id: job.id,
         }

@@ -57,6 +57,8 @@ pub struct Misfit {
     /// Field names, the innermost first.
     path: Vec<String>,
     reason: String,
+    /// The schemas do not fit, so that no value would convert.
+    pub(super) is_of_schema: bool,
 }
 
 impl Misfit {
@@ -64,19 +66,27 @@ impl Misfit {
         Self {
             path: Vec::new(),
             reason: reason.into(),
+            is_of_schema: false,
+        }
+    }
+
+    fn of_schema(reason: impl Into<String>) -> Self {
+        Self {
+            is_of_schema: true,
+            ..Self::new(reason)
         }
     }
 
     /// For a type, named by `found`, that never converts to the type of `wanted`.
     pub(super) fn of_types(found: &str, wanted: &Field) -> Self {
-        Self::new(format!(
+        Self::of_schema(format!(
             "{found} cannot be converted to {}; change the column's type",
             type_name(wanted)
         ))
     }
 
     pub(super) fn missing() -> Self {
-        Self::new("the field is missing, and its column is NOT NULL")
+        Self::of_schema("the field is missing, and its column is NOT NULL")
     }
 
     /// The same error, seen from the row that has the field `name`.
@@ -205,7 +215,7 @@ impl Rules {
         let is_missing = |field: &FieldRef| find(&names, field.name(), wanted) == Ok(None);
         if self.purpose == Purpose::ReadParquet && wanted.iter().all(is_missing) {
             let declared: Vec<&str> = wanted.iter().map(|field| field.name().as_str()).collect();
-            return Err(Misfit::new(format!(
+            return Err(Misfit::of_schema(format!(
                 "the file has none of the declared fields ({}); fields are matched by name, and \
                  it has: {}",
                 declared.join(", "),

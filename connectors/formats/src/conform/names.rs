@@ -16,7 +16,7 @@ pub fn find(written: &[&str], name: &str, declared: &Fields) -> Result<Option<us
         .filter(|(_, field)| lowercase(field).eq(lowercase(name)))
         .filter(|(_, field)| declared.find(field).is_none());
     match (similar.next(), similar.next()) {
-        (Some((_, first)), Some((_, second))) => Err(Misfit::new(format!(
+        (Some((_, first)), Some((_, second))) => Err(Misfit::of_schema(format!(
             "the name matches both '{first}' and '{second}'; spell it exactly like one of them"
         ))),
         (found, _) => Ok(found.map(|(index, _)| index)),

@@ -36,7 +36,7 @@ impl Failure {
         let (from, to) = (name_of(from), type_name(wanted));
         match self {
             Self::Type => Misfit::of_types(&from, wanted),
-            Self::Unit => Misfit::new(format!(
+            Self::Unit => Misfit::of_schema(format!(
                 "{from} has no time unit and cannot be converted to {to}; declare the column as \
                  {from} and convert it with TO_TIMESTAMP_LTZ"
             )),

@@ -127,8 +127,9 @@ impl Reader {
             self.decoder.clear();
             range
                 .map(record)
-                .try_for_each(|mut record| self.decoder.push(&mut record))?;
-            self.decoder.flush()
+                .try_for_each(|mut record| self.decoder.push(&mut record))
+                .and_then(|()| self.decoder.flush())
+                .map_err(Misfit::new)
         };
         let rows = FileRows::isolate(count, convert, |index| record(index).to_vec());
         self.decoder.clear();

@@ -21,7 +21,7 @@ use parquet::schema::types::{SchemaDescriptor, Type, TypePtr};
 use weir_dataflow::row_problems::Record;
 
 use super::{FileRows, int96, sql_timestamp};
-use crate::conform::{self, Rules};
+use crate::conform::{self, Misfit, Rules};
 
 /// The time zone in which the file's timestamps are those of SQL. See [`sql_timestamp`].
 #[derive(Clone, Copy)]
@@ -114,22 +114,23 @@ impl Reader {
             }
             // A slice of a list would still have the values of the other rows.
             let rows = UInt32Array::from_iter_values(range.map(|row| row as u32));
-            self.convert(take_record_batch(&stored, &rows).map_err(text)?)
+            self.convert(take_record_batch(&stored, &rows)?)
         };
         let record = |row| Record::Row(&stored, row).whole().unwrap_or_default().into();
         FileRows::isolate(stored.num_rows(), convert, record).map(Some)
     }
 
-    fn convert(&self, mut rows: RecordBatch) -> Result<RecordBatch, String> {
+    fn convert(&self, mut rows: RecordBatch) -> Result<RecordBatch, Misfit> {
         if let Some(schema) = &self.with_strings {
-            rows = with_strings(&rows, schema)?;
+            rows = with_strings(&rows, schema).map_err(Misfit::new)?;
         }
+        let misfit = |error| Misfit::new(text(error));
         let rows = match self.selection.zone {
-            Some(FlinkZone::Local) => sql_timestamp::decode(&rows, &Local).map_err(text)?,
-            Some(FlinkZone::Utc) => sql_timestamp::decode(&rows, &Utc).map_err(text)?,
+            Some(FlinkZone::Local) => sql_timestamp::decode(&rows, &Local).map_err(misfit)?,
+            Some(FlinkZone::Utc) => sql_timestamp::decode(&rows, &Utc).map_err(misfit)?,
             None => rows,
         };
-        conform::batch(&rows, &self.selection.read, self.selection.rules).map_err(text)
+        conform::batch(&rows, &self.selection.read, self.selection.rules)
     }
 
     fn read_strings_as_bytes(&mut self) -> Result<(), String> {

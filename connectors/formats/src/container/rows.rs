@@ -6,6 +6,7 @@ use arrow::array::RecordBatch;
 use arrow::compute::concat_batches;
 use weir_dataflow::row_problems::bisect;
 
+use crate::conform::Misfit;
 use crate::{DecodeError, Decoded};
 
 /// Up to `BATCH_ROWS` rows of a file.
@@ -28,25 +29,26 @@ pub struct InvalidRow {
 }
 
 impl FileRows {
-    /// Converts all `count` rows, and after an error their halves. An error that occurs even without rows is that of the file.
+    /// Converts all `count` rows, and after an error their halves. An error of the schema, or one without rows, is that of the file.
     pub(super) fn isolate(
         count: usize,
-        mut convert: impl FnMut(Range<usize>) -> Result<RecordBatch, String>,
+        mut convert: impl FnMut(Range<usize>) -> Result<RecordBatch, Misfit>,
         record: impl Fn(usize) -> Vec<u8>,
     ) -> Result<Self, String> {
-        let found = bisect(count, &mut convert, |_, _| true)?;
+        let found = bisect(count, &mut convert, |misfit, _| !misfit.is_of_schema)
+            .map_err(|misfit| misfit.to_string())?;
         let valid = match &found.results[..] {
             [only] => only.clone(),
-            [] => convert(0..0)?,
+            [] => convert(0..0).map_err(|misfit| misfit.to_string())?,
             [first, ..] => concat_batches(first.schema_ref(), &found.results)
                 .map_err(|error| error.to_string())?,
         };
         let invalid = found
             .failures
             .into_iter()
-            .map(|(index, reason)| InvalidRow {
+            .map(|(index, misfit)| InvalidRow {
                 index,
-                reason,
+                reason: misfit.to_string(),
                 record: record(index),
             });
         Ok(Self {

@@ -35,7 +35,7 @@ pub fn obstacles(operator: &v1::Operator) -> Vec<String> {
             table.table
         ));
     }
-    if uses_processing_time(kind) {
+    if kind.uses_processing_time() {
         found.push(format!("'{name}' uses processing time"));
     }
     if has_ttl(kind) {
@@ -55,23 +55,10 @@ pub fn uses_of_clock(operator: &v1::Operator) -> Vec<String> {
         .filter(|function| *function != "PROCTIME");
     let functions =
         functions.map(|function| format!("{function}() returns other values in each run"));
-    let timed =
-        uses_processing_time(kind).then(|| format!("'{}' uses processing time", operator.name));
+    let timed = kind
+        .uses_processing_time()
+        .then(|| format!("'{}' uses processing time", operator.name));
     functions.chain(timed).collect()
-}
-
-fn uses_processing_time(kind: &Kind) -> bool {
-    match kind {
-        Kind::WindowAssign(v1::WindowAssign { window, .. })
-        | Kind::WindowAggregate(v1::WindowAggregate { window, .. }) => {
-            window.is_some_and(|window| window.processing_time)
-        }
-        Kind::OverAggregate(spec) => spec.processing_time,
-        Kind::IntervalJoin(spec) => spec.processing_time,
-        Kind::MatchRecognize(spec) => spec.processing_time,
-        Kind::Deduplicate(spec) => spec.time_column.is_none(),
-        _ => false,
-    }
 }
 
 fn has_ttl(kind: &Kind) -> bool {
@@ -241,7 +228,7 @@ fn delays_rows(kind: &Kind) -> bool {
 /// Whether the watermark decides what the operator has emitted.
 pub fn follows_watermark(kind: &Kind) -> bool {
     match kind {
-        _ if uses_processing_time(kind) => false,
+        _ if kind.uses_processing_time() => false,
         Kind::WindowAggregate(spec) => spec.phase() != Phase::Local,
         Kind::WindowJoin(_) | Kind::WindowRank(_) | Kind::IntervalJoin(_) => true,
         _ => delays_rows(kind),

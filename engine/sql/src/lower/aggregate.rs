@@ -2,6 +2,7 @@
 
 use weir_dataflow::agg;
 use weir_dataflow::schema::encode_schema;
+use weir_dataflow::types::LogicalType;
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
 use weir_proto::v1::window_aggregate::Phase;
@@ -89,7 +90,9 @@ impl Lowering<'_> {
         let meaning = meaning::group_aggregate(keys, aggregates, &input.columns);
         // The keys of JSON_OBJECTAGG are checked against all rows of the group.
         let may_check_keys = self.settings.has_dead_letter_table
-            && aggregates.iter().any(|call| call.function == "ARRAY_AGG");
+            && aggregates
+                .iter()
+                .any(|call| collects_pairs(call, &input.columns));
         let splits = self.settings.two_phase
             && !aggregates.is_empty()
             && !input.updating
@@ -170,4 +173,16 @@ fn calls(aggregates: &[Aggregate], out: &[Column]) -> Vec<v1::AggregateCall> {
             ..Default::default()
         })
         .collect()
+}
+
+/// Whether the call has the form in which JSON_OBJECTAGG collects its keys and values.
+fn collects_pairs(call: &Aggregate, input: &[Column]) -> bool {
+    let is_pair = |&argument: &usize| match &input[argument].field.logical_type {
+        LogicalType::Row(fields) => {
+            let mut types = fields.iter().map(|(_, field)| &field.logical_type);
+            fields.len() == 2 && types.all(|of| matches!(of, LogicalType::VarChar(_)))
+        }
+        _ => false,
+    };
+    call.function == "ARRAY_AGG" && call.arguments.iter().all(is_pair)
 }

@@ -31,14 +31,23 @@ impl Lowering<'_> {
     }
 
     /// Tells each aggregation of append-only input which of its calls the next operator turns into a JSON object.
+    /// Duplicate keys are no error in a group that a filter removes, or whose pairs another operator reads.
     fn mark_unique_keys(&mut self) {
         let mut marks = Vec::new();
         for node in &self.nodes {
             let [input] = &node.inputs[..] else {
                 continue;
             };
-            if !self.nodes[input.from].reads_updates(&self.nodes) {
-                let objects = node.kind.row_expressions().flat_map(json_objects);
+            let edges = self.nodes.iter().flat_map(|other| &other.inputs);
+            let is_only_reader = edges.filter(|edge| edge.from == input.from).count() == 1;
+            if matches!(&node.kind, Kind::Calc(calc) if calc.filter.is_none())
+                && is_only_reader
+                && !self.nodes[input.from].reads_updates(&self.nodes)
+            {
+                let exprs = node.kind.row_expressions();
+                let objects = exprs
+                    .filter(|expr| !has_branches(expr))
+                    .flat_map(json_objects);
                 marks.extend(objects.map(|object| (input.from, object)));
             }
         }
@@ -59,6 +68,24 @@ impl Lowering<'_> {
             }
         }
     }
+}
+
+/// Whether parts of the expression may stay unevaluated for a row.
+fn has_branches(expr: &v1::Expr) -> bool {
+    use expression_node::Kind::{Binary, Call, Case};
+    let short_circuits = [expression_node::Binary::And, expression_node::Binary::Or].map(i32::from);
+    let mut nodes = expr
+        .expression
+        .iter()
+        .flat_map(|expression| &expression.nodes);
+    nodes.any(|node| match &node.kind {
+        Some(Case(_)) => true,
+        Some(Binary(operator)) => short_circuits.contains(operator),
+        Some(Call(call)) => ["IF", "IFNULL", "COALESCE"]
+            .iter()
+            .any(|name| call.function.eq_ignore_ascii_case(name)),
+        _ => false,
+    })
 }
 
 /// For each JSON_OBJECTAGG in an expression, the input column with its pairs.

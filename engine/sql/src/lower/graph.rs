@@ -41,6 +41,7 @@ pub(crate) fn format_version(nodes: &[Node]) -> u32 {
         Kind::Source(spec) => {
             (spec.watermark.as_ref()).is_some_and(|watermark| watermark.quiet.is_some())
         }
+        Kind::Rank(spec) => spec.ends_output,
         Kind::Unnest(spec) => spec.condition.is_some(),
         _ => false,
     };

@@ -4,7 +4,8 @@ use weir_proto::v1::operator::Kind;
 
 use crate::rel::operator::Node;
 
-/// Makes each LIMIT end its output, if all sinks end with that. Operators in a JVM finish only at the end of their input.
+/// Makes each LIMIT end its output, if all sinks end with that. Operators in a JVM finish only at the end of their input,
+/// and the end of the input would discard the pending processing-time timers of an operator.
 pub(super) fn end_at_limits(nodes: &mut [Node]) {
     let mut ends = Vec::with_capacity(nodes.len());
     for node in &*nodes {
@@ -15,7 +16,8 @@ pub(super) fn end_at_limits(nodes: &mut [Node]) {
     let runs_on = nodes.iter().zip(ends).any(|(node, ends)| match &node.kind {
         Kind::Source(source) => source.jar.is_some(),
         Kind::Sink(sink) => sink.jar.is_some() || !ends,
-        _ => false,
+        Kind::Deduplicate(_) => false,
+        other => other.uses_processing_time(),
     });
     if runs_on {
         return;

@@ -103,7 +103,7 @@ impl Reattaching {
             }
             Err(failure) if self.may_be_drained => return fail_after_drain(context, failure),
             // The old leader may have told the subtasks to finish.
-            Err(failure) if context.graph.bounded || context.graph.ends_at_limit() => {
+            Err(failure) if context.graph.finishes() => {
                 return fail_at_end(context, failure);
             }
             Err(failure) => return fail(context, failure),

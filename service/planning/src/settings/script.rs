@@ -139,7 +139,7 @@ impl Settings<'_> {
             .as_ref()
             .is_some_and(|checkpoint| checkpoint.interval_ms == 0);
         // The submission of a local job has its own warning.
-        if !is_off || graph.bounded || self.target == Target::Local {
+        if !is_off || graph.finishes() || self.target == Target::Local {
             return None;
         }
         let sinks = exactly_once_sinks(graph, self.connectors);

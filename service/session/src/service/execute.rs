@@ -109,7 +109,7 @@ impl Execution {
         } else {
             State::Finished
         });
-        status.bounded = job.graph.bounded;
+        status.bounded = job.graph.finishes();
         status.job_id.clone_from(&job.id);
         status.warnings.extend(job.warnings);
         self.operation.start(status, Vec::new(), None);
