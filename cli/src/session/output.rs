@@ -8,7 +8,7 @@ use arrow::datatypes::{DataType, Field, FieldRef, IntervalUnit, Schema, SchemaRe
 use arrow::error::ArrowError;
 use arrow::ipc::writer::StreamWriter;
 use serde_json::json;
-use weir_dataflow::Batch;
+use weir_dataflow::{Batch, variant};
 use weir_sql::PlannedQuery;
 
 use super::final_rows::FinalRows;
@@ -101,7 +101,9 @@ impl Encoder {
         replies: &mut Replies,
     ) -> anyhow::Result<()> {
         let columns = columns.iter().zip(self.schema.fields());
-        let columns = columns.map(|(column, field)| cast(column, field.data_type()));
+        let columns = columns.map(|(column, field)| {
+            anyhow::Ok(cast(&variant::to_text(column)?, field.data_type())?)
+        });
         let batch = RecordBatch::try_new(self.schema.clone(), columns.collect::<Result<_, _>>()?)?;
         let mut writer = StreamWriter::try_new(Vec::new(), &self.schema)?;
         writer.write(&batch)?;
@@ -112,12 +114,13 @@ impl Encoder {
     }
 }
 
-/// pyarrow has no array of year-month intervals.
+/// pyarrow has no array of year-month intervals, and no VARIANT.
 fn portable(data_type: &DataType) -> DataType {
     let field = |field: &FieldRef| {
         Arc::new(Field::clone(field).with_data_type(portable(field.data_type())))
     };
     match data_type {
+        _ if variant::is_variant(data_type) => DataType::Utf8,
         DataType::Interval(IntervalUnit::YearMonth) => {
             DataType::Interval(IntervalUnit::MonthDayNano)
         }

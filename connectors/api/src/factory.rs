@@ -72,6 +72,11 @@ pub trait ConnectorFactory: Sync {
         is_positional(format)
     }
 
+    /// Whether a table without a format can have VARIANT columns.
+    fn supports_variant(&self) -> bool {
+        false
+    }
+
     /// What PARTITIONED BY means for its tables.
     fn partitioning(&self) -> Partitioning {
         Partitioning::Unsupported

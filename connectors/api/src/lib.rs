@@ -26,6 +26,7 @@ pub mod skipped_records;
 pub mod testing;
 mod throttle;
 mod unbuilt;
+mod variant;
 mod watermark_options;
 
 pub use connection::{CheckContext, Connection, ConnectionCheck};

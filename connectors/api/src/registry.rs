@@ -30,7 +30,7 @@ use crate::replay::Replayable;
 use crate::secrets::{self, SecretOption};
 use crate::throttle::{self, Throttle};
 use crate::unbuilt::refuse_unbuilt;
-use crate::watermark_options;
+use crate::{variant, watermark_options};
 
 /// The connectors of one crate.
 pub type Factories = &'static [&'static dyn ConnectorFactory];
@@ -83,6 +83,7 @@ impl ConnectorRegistry {
             watermark_options::idle_timeout_ms(&reader, source)?;
             watermark_options::max_future_ms(&reader)?;
             self.check_partitions(connector, schema)?;
+            self.check_variants(connector, options, schema, primary_key)?;
             source.describe(reader, schema, primary_key)
         })
     }
@@ -104,6 +105,7 @@ impl ConnectorRegistry {
             let reader = self.reader(connector, options);
             throttle::rows_per_second(&reader)?;
             self.check_partitions(connector, schema)?;
+            self.check_variants(connector, options, schema, primary_key)?;
             sink.describe(reader, schema, primary_key)
         })
     }
@@ -123,7 +125,9 @@ impl ConnectorRegistry {
         refuse_unbuilt(connector)?;
         for_validation(options, Direction::Read, |options| {
             let reader = self.reader(connector, options);
-            self.lookup(connector)?.describe(reader, schema, keys)
+            let lookup = self.lookup(connector)?;
+            self.check_variants(connector, options, schema, &[])?;
+            lookup.describe(reader, schema, keys)
         })
     }
 
@@ -518,6 +522,19 @@ impl ConnectorRegistry {
             Partitioning::Unsupported => refuse_partitions(connector, schema),
             Partitioning::InRecords | Partitioning::Apart => Ok(()),
         }
+    }
+
+    fn check_variants(
+        self,
+        connector: &str,
+        options: &Options,
+        schema: &Schema,
+        primary_key: &[u32],
+    ) -> Result<()> {
+        let is_supported = self
+            .find(connector)
+            .is_some_and(|factory| factory.supports_variant());
+        variant::check(connector, is_supported, options, schema, primary_key)
     }
 
     /// Those of a connector and of all formats. For an unknown connector, those of all connectors.

@@ -6,7 +6,8 @@ use std::fs::File;
 use std::io::{BufReader, Cursor, Read};
 use std::path::PathBuf;
 
-use arrow::datatypes::Schema;
+use arrow::array::{RecordBatch, RecordBatchOptions};
+use arrow::datatypes::{Field, Fields, Schema, SchemaRef};
 use arrow::ipc::reader::StreamReader;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -14,7 +15,7 @@ use weir_connectors_api::columns::check_metadata;
 use weir_connectors_api::{OptionReader, SourceContext, SourceDescription};
 use weir_connectors_formats::conform::{self, Purpose};
 use weir_connectors_support::part_source::PartSource;
-use weir_dataflow::{Error, Result, SourceReader};
+use weir_dataflow::{Error, Result, SourceReader, variant};
 
 enum Location {
     File(PathBuf),
@@ -56,6 +57,24 @@ pub(crate) fn describe(options: OptionReader<'_>, schema: &Schema) -> Result<Sou
     })
 }
 
+/// A VARIANT arrives as JSON text.
+fn convert(batch: &RecordBatch, schema: &SchemaRef) -> Result<RecordBatch> {
+    let fields = schema.fields().iter();
+    let text_fields = fields
+        .clone()
+        .map(|field| Field::clone(field).with_data_type(variant::text_type(field.data_type())));
+    let text_schema = Schema::new(text_fields.collect::<Fields>()).into();
+    let batch = conform::batch(batch, &text_schema, Purpose::ReadParquet).map_err(unreadable)?;
+    let columns = batch.columns().iter().zip(fields);
+    let columns = columns.map(|(column, field)| variant::from_text(column, field.data_type()));
+    let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
+    Ok(RecordBatch::try_new_with_options(
+        schema.clone(),
+        columns.collect::<Result<_>>()?,
+        &options,
+    )?)
+}
+
 /// The whole table is one split, which keeps the order of its rows.
 pub(crate) fn open(
     options: OptionReader<'_>,
@@ -65,9 +84,8 @@ pub(crate) fn open(
     let source = PartSource::open("dataframe", context, move |parts| {
         let offered = parts.offer(0, 1, |rows| {
             for batch in StreamReader::try_new(location.open()?, None).map_err(unreadable)? {
-                let batch =
-                    conform::batch(&batch.map_err(unreadable)?, &schema, Purpose::ReadParquet);
-                if !rows.send(batch.map_err(unreadable)?) {
+                let batch = convert(&batch.map_err(unreadable)?, &schema);
+                if !rows.send(batch?) {
                     break;
                 }
             }

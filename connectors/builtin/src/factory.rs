@@ -41,6 +41,10 @@ impl ConnectorFactory for Blackhole {
         "blackhole"
     }
 
+    fn supports_variant(&self) -> bool {
+        true
+    }
+
     fn option_classes(&self) -> Vec<OptionClass> {
         Vec::new()
     }
@@ -75,6 +79,10 @@ struct Collect;
 impl ConnectorFactory for Collect {
     fn name(&self) -> &'static str {
         "collect"
+    }
+
+    fn supports_variant(&self) -> bool {
+        true
     }
 
     fn option_classes(&self) -> Vec<OptionClass> {
@@ -115,6 +123,10 @@ struct DataFrame;
 impl ConnectorFactory for DataFrame {
     fn name(&self) -> &'static str {
         "dataframe"
+    }
+
+    fn supports_variant(&self) -> bool {
+        true
     }
 
     fn option_classes(&self) -> Vec<OptionClass> {
@@ -233,6 +245,10 @@ impl ConnectorFactory for Http {
         self.name
     }
 
+    fn supports_variant(&self) -> bool {
+        true
+    }
+
     fn option_classes(&self) -> Vec<OptionClass> {
         option_classes::HTTP.to_vec()
     }
@@ -322,6 +338,10 @@ impl ConnectorFactory for Print {
         "print"
     }
 
+    fn supports_variant(&self) -> bool {
+        true
+    }
+
     fn option_classes(&self) -> Vec<OptionClass> {
         option_classes::PRINT.to_vec()
     }
@@ -356,6 +376,10 @@ struct Savepoint;
 impl ConnectorFactory for Savepoint {
     fn name(&self) -> &'static str {
         "savepoint"
+    }
+
+    fn supports_variant(&self) -> bool {
+        true
     }
 
     fn option_classes(&self) -> Vec<OptionClass> {

@@ -12,7 +12,7 @@ use arrow::datatypes::{
 };
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use weir_dataflow::{Error, Result};
+use weir_dataflow::{Error, Result, variant};
 
 use super::print;
 
@@ -66,6 +66,8 @@ impl Exact<'_> {
 pub struct Column<'a> {
     array: &'a dyn Array,
     has_nulls: bool,
+    /// A VARIANT, whose cells are JSON texts.
+    pub is_variant: bool,
     pub cells: Cells<'a>,
 }
 
@@ -76,6 +78,7 @@ impl<'a> Column<'a> {
         Ok(Self {
             array,
             has_nulls: array.logical_null_count() > 0,
+            is_variant: variant::is_variant(array.data_type()),
             cells: Cells::new(array)?,
         })
     }
@@ -83,7 +86,7 @@ impl<'a> Column<'a> {
     /// The fields of a ROW, else none.
     pub fn fields(&self) -> &[FieldRef] {
         match self.array.data_type() {
-            DataType::Struct(fields) => fields,
+            DataType::Struct(fields) if !self.is_variant => fields,
             _ => &[],
         }
     }
@@ -161,6 +164,9 @@ impl<'a> Cells<'a> {
                     boxed(map.keys().as_ref())?,
                     boxed(map.values().as_ref())?,
                 )
+            }
+            variant if variant::is_variant(variant) => {
+                Self::Text(array.as_struct().column(0).as_string())
             }
             DataType::Struct(_) => {
                 let row: &StructArray = array.as_struct();

@@ -16,7 +16,7 @@ use arrow::datatypes::{
     ArrowPrimitiveType, DataType, Field, FieldRef, Fields, IntervalUnit, TimeUnit,
 };
 use weir_dataflow::types::LogicalType;
-use weir_dataflow::{Error, Result};
+use weir_dataflow::{Error, Result, variant};
 
 use super::maps::without_duplicate_keys;
 
@@ -112,6 +112,8 @@ pub struct Column {
     /// Ends at the last NULL, so that other values cost nothing here.
     nulls: NullBufferBuilder,
     pub values: Values,
+    /// A VARIANT, whose values are rows with the JSON text as their only field.
+    is_variant: bool,
 }
 
 impl Column {
@@ -158,7 +160,25 @@ impl Column {
             length: 0,
             nulls: NullBufferBuilder::new(1024),
             values,
+            is_variant: variant::is_variant(field.data_type()),
         })
+    }
+
+    #[inline]
+    pub(crate) fn is_variant(&self) -> bool {
+        self.is_variant
+    }
+
+    /// Appends the canonical text of a VARIANT.
+    pub(crate) fn append_variant(&mut self, json: &str) {
+        if let Values::Row(fields) = &mut self.values
+            && let [text] = &mut fields[..]
+            && let Values::Text(texts) = &mut text.values
+        {
+            texts.push(json.as_bytes());
+            text.set_valid();
+            self.set_valid();
+        }
     }
 
     #[inline]

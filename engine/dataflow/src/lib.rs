@@ -24,6 +24,7 @@ pub mod source;
 pub mod state;
 pub mod testing;
 pub mod types;
+pub mod variant;
 pub mod waker;
 
 pub use batch::{Batch, RowKind};

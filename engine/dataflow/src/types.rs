@@ -9,6 +9,8 @@ use std::sync::Arc;
 
 use arrow::datatypes::{DataType, Field, Fields, IntervalUnit, TimeUnit};
 
+use crate::variant;
+
 /// Field metadata: SQL text of the type, where Arrow's type alone is not enough.
 pub const TYPE_KEY: &str = "weir.type";
 /// Field metadata: the column is a metadata column with this key.
@@ -61,6 +63,8 @@ pub enum LogicalType {
     Multiset(Box<LogicalField>),
     /// ROW<...>
     Row(Vec<(String, LogicalField)>),
+    /// VARIANT: any JSON value. See [`crate::variant`].
+    Variant,
     /// The type of a bare NULL
     Null,
 }
@@ -129,7 +133,22 @@ impl LogicalType {
                     .map(|(name, field)| field.to_field(name))
                     .collect(),
             ),
+            Self::Variant => variant::data_type(),
             Self::Null => DataType::Null,
+        }
+    }
+
+    /// Whether the type is VARIANT or has one nested in it.
+    pub fn has_variant(&self) -> bool {
+        match self {
+            Self::Array(element) | Self::Multiset(element) => element.logical_type.has_variant(),
+            Self::Map(key, value) => {
+                key.logical_type.has_variant() || value.logical_type.has_variant()
+            }
+            Self::Row(fields) => fields
+                .iter()
+                .any(|(_, field)| field.logical_type.has_variant()),
+            other => *other == Self::Variant,
         }
     }
 
@@ -191,6 +210,7 @@ impl LogicalType {
                 ),
                 _ => return None,
             },
+            _ if variant::is_variant(data_type) => Self::Variant,
             DataType::Struct(fields) => Self::Row(
                 fields
                     .iter()
@@ -304,6 +324,7 @@ impl fmt::Display for LogicalType {
                 }
                 f.write_str(">")
             }
+            Self::Variant => f.write_str("VARIANT"),
             Self::Null => f.write_str("NULL"),
         }
     }
@@ -339,6 +360,7 @@ mod tests {
             LogicalType::Timestamp(3),
             LogicalType::TimestampLtz(5),
             LogicalType::Time(0),
+            LogicalType::Variant,
             LogicalType::Array(Box::new(LogicalField::nullable(LogicalType::Char(3)))),
             LogicalType::Row(vec![(
                 "a".into(),

@@ -131,6 +131,7 @@ impl Reader<'_> {
             "TIME" => LogicalType::Time(precision(0)?),
             "TIMESTAMP" => LogicalType::Timestamp(precision(6)?),
             "TIMESTAMP_LTZ" => LogicalType::TimestampLtz(precision(6)?),
+            "VARIANT" => LogicalType::Variant,
             "NULL" => LogicalType::Null,
             _ => return None,
         })

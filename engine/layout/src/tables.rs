@@ -30,7 +30,9 @@ pub use self::join::{
     window_join,
 };
 pub use self::match_recognize::{Runs, match_recognize};
-pub use self::over::{BATCH_DETAIL, OverFrames, OverTables, batch_over, narrow, over, sorted_over};
+pub use self::over::{
+    BATCH_DETAIL, OverFrames, OverTables, batch_over, narrow, over, sorted_over, stored_rows_filter,
+};
 pub use self::row_store::{
     Batches, Rows, Shape, changelog_normalize, deduplicate, rank, sort, temporal_join, window_rank,
 };

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use arrow::array::{ArrayData, ArrayRef, make_array, new_null_array};
+use arrow::array::{ArrayData, ArrayRef, StringArray, make_array, new_null_array};
 use arrow::compute::{CastOptions, cast_with_options};
 use arrow::datatypes::{DataType, Schema, SchemaRef};
 use weir_dataflow::schema::{decode_schema, rows_of};
-use weir_dataflow::{Batch, Context, Error, KeyedState, OpenContext, Operator, Result};
+use weir_dataflow::{Batch, Context, Error, KeyedState, OpenContext, Operator, Result, variant};
 use weir_proto::v1;
 
 use crate::sink_constraints::Constraints;
@@ -88,6 +88,11 @@ fn values(column: &v1::conform::Column, wanted: &DataType, batch: &Batch) -> Res
 
 /// Exposes the zeros and empty values behind the NULLs.
 fn without_nulls(data: ArrayData) -> Result<ArrayData> {
+    if variant::is_variant(data.data_type()) {
+        // An empty text is not JSON.
+        let objects = StringArray::from(vec!["{}"; data.len()]);
+        return Ok(variant::from_canonical(Arc::new(objects))?.to_data());
+    }
     let children = data.child_data().iter().cloned().map(without_nulls);
     let children = children.collect::<Result<_>>()?;
     Ok(data

@@ -16,9 +16,11 @@ fn plan(sql: &str) -> Result<StatementResult, String> {
     let table =
         "CREATE TABLE t (ts TIMESTAMP(3), WATERMARK FOR ts AS ts) WITH ('connector' = 'datagen')";
     session.execute(&parse_script(table).unwrap()[0]).unwrap();
-    session
-        .execute(&statements[0])
-        .map_err(|error| error.to_string())
+    let (last, settings) = statements.split_last().unwrap();
+    for setting in settings {
+        session.execute(setting).unwrap();
+    }
+    session.execute(last).map_err(|error| error.to_string())
 }
 
 struct Function {
@@ -63,7 +65,13 @@ fn every_function_of_flink_works_or_is_refused_by_name() {
     for Function { name, example, .. } in functions() {
         match example {
             Some(example) => {
-                if let Err(error) = plan(&format!("SELECT {example}")) {
+                let batch = "SET 'execution.runtime-mode' = 'batch';";
+                let mode = if name == "APPROX_COUNT_DISTINCT" {
+                    batch
+                } else {
+                    ""
+                };
+                if let Err(error) = plan(&format!("{mode}SELECT {example}")) {
                     wrong.push(format!("{name}: {error}"));
                 }
             }

@@ -58,6 +58,7 @@ pub fn json(column: &ArrayRef, of: &LogicalType, zone: Zone) -> Values {
                 false => string(&text),
             },
         ),
+        T::Variant => texts(column, of, zone),
         T::Char(_) | T::VarChar(_) | T::Date => cast(|text| string(&text)),
         T::Time(_) | T::Timestamp(_) => cast(|text| string(&iso_time(&text))),
         T::TimestampLtz(_) => cast(|text| string(&(iso_time(&text) + "Z"))),

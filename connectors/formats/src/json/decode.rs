@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use arrow::array::{AsArray, RecordBatch};
 use arrow::datatypes::{DataType, Field, SchemaRef, TimeUnit};
+use weir_dataflow::variant::{self, ParseRules};
 use weir_dataflow::{Error, Result};
 
 use super::hint::value_hint;
@@ -245,6 +246,9 @@ impl Reader {
         first: u8,
         place: Place,
     ) -> Parsed<()> {
+        if column.is_variant() {
+            return self.read_variant(parser, column);
+        }
         let position = parser.position();
         let scalar = match first {
             b'"' => match parser.string(&mut self.scratch)? {
@@ -267,6 +271,32 @@ impl Reader {
         };
         scalar::append(column, scalar, self.rules)
             .map_err(|_| self.explain(mismatch(column, position, first), column, scalar))
+    }
+
+    #[inline(never)]
+    fn read_variant(&mut self, parser: &mut Parser<'_>, column: &mut Column) -> Parsed<()> {
+        let position = parser.position();
+        // The copy has escapes for the control characters that only this parser accepts.
+        let mut json = Vec::new();
+        let kept_numbers = std::mem::replace(&mut parser.keeps_numbers, true);
+        let copied = parser.compact(&mut json, &mut self.scratch);
+        parser.keeps_numbers = kept_numbers;
+        copied?;
+        let rules = ParseRules {
+            allow_duplicate_keys: true,
+            allow_trailing_text: false,
+            lossless: self.rules.lossless,
+        };
+        let value = variant::parse(&String::from_utf8_lossy(&json), rules).map_err(|error| {
+            Box::new(Fault {
+                position,
+                reason: format!("invalid VARIANT: {error}"),
+                path: Vec::new(),
+                extent: Extent::Value,
+            })
+        })?;
+        column.append_variant(&value);
+        Ok(())
     }
 
     /// Adds the cause of a mismatch, or a way out.

@@ -158,6 +158,9 @@ fn write_value(
             print::decimal_plain(out, values.value(row), *scale);
         }
         Cells::Decimal(values, scale) => print::decimal_stripped(out, values.value(row), *scale),
+        Cells::Text(values) if column.is_variant => {
+            out.extend_from_slice(values.value(row).as_bytes());
+        }
         Cells::Text(values) => write_string(out, values.value(row), options),
         Cells::Binary(values) => {
             quoted_if(out, true, |out| {

@@ -79,6 +79,7 @@ pub fn is_castable(from: &LogicalType, to: &LogicalType) -> bool {
         return true;
     }
     match (from, to) {
+        (T::Variant, _) => false,
         (_, T::Char(_) | T::VarChar(_)) => true,
         (_, T::Null) => false,
         (T::Char(_) | T::VarChar(_), _) => {

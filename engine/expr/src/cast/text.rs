@@ -8,8 +8,9 @@ use arrow::datatypes::{
     DataType, Decimal128Type, DurationMillisecondType, Float32Type, Float64Type, Int8Type,
     Int16Type, Int32Type, Int64Type, IntervalYearMonthType,
 };
-use datafusion_common::{Result, exec_err};
+use datafusion_common::{Result, exec_datafusion_err, exec_err};
 use weir_dataflow::types::{LogicalField, LogicalType};
+use weir_dataflow::variant;
 
 use super::Casting;
 use super::temporal::points;
@@ -133,6 +134,12 @@ fn writer<'a>(array: &'a dyn Array, from: &LogicalType, casting: Casting) -> Res
         T::IntervalYearMonth | T::IntervalDayTime => interval_writer(array, from),
         T::Array(_) | T::Map(..) | T::Multiset(_) | T::Row(_) => {
             nested_writer(array, from, casting)?
+        }
+        T::Variant => {
+            let texts = variant::texts(array).map_err(|error| exec_datafusion_err!("{error}"))?;
+            Box::new(move |row, out| {
+                let _ = out.write_str(texts.value(row));
+            })
         }
         // Inside of a ROW, ARRAY or MAP: Arrow's arrays of this type have no validity to ask.
         T::Null => Box::new(|_, out| {

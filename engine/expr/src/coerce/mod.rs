@@ -167,6 +167,11 @@ impl Coercer {
             op,
             Operator::Lt | Operator::LtEq | Operator::Gt | Operator::GtEq
         );
+        if orders {
+            for operand_type in [&left_type, &right_type] {
+                types::check_order(&format!("'{op}'"), operand_type)?;
+            }
+        }
         let common = comparison_type(&left_type, &right_type)
             .or_else(|| order_type(&left_type, &right_type).filter(|_| orders));
         let Some(common) = common else {
@@ -228,7 +233,14 @@ impl Coercer {
         target: &LogicalType,
     ) -> Result<Expr> {
         if !is_castable(from, target) {
-            return Err(ExprError::Type(format!("cannot cast {from} to {target}")));
+            let hint = match (from, target) {
+                (LogicalType::Variant, _) => "; use JSON_VALUE or JSON_STRING",
+                (_, LogicalType::Variant) => "; use PARSE_JSON",
+                _ => "",
+            };
+            return Err(ExprError::Type(format!(
+                "cannot cast {from} to {target}{hint}"
+            )));
         }
         let text = |text: String| Expr::Literal(ScalarValue::Utf8(Some(text)), None);
         let mut args = vec![expr, text(from.to_string()), text(target.to_string())];

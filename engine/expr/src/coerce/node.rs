@@ -7,7 +7,9 @@ use datafusion_expr::expr::{Between, Case, InList, Like, ScalarFunction};
 use datafusion_expr::{Expr, Operator};
 use weir_dataflow::types::{LogicalField, LogicalType};
 
-use super::types::{STRING, common_type, comparison_type, is_numeric, is_temporal, is_text};
+use super::types::{
+    STRING, check_order, common_type, comparison_type, is_numeric, is_temporal, is_text,
+};
 use super::{
     AS_FLOAT, Coercer, annotated, binary, function_call, is_written, literal, plain_cast, type_of,
 };
@@ -115,11 +117,18 @@ impl Coercer {
         let Some(function) = func.inner().downcast_ref::<Function>() else {
             return Ok(Expr::ScalarFunction(call));
         };
-        let args = call
+        let mut args = call
             .args
             .into_iter()
             .map(literal)
             .collect::<Result<Vec<_>>>()?;
+        let name = function.name();
+        if let ("JSON_VALUE" | "JSON_QUERY" | "JSON_EXISTS", Some(document)) =
+            (name, args.first_mut())
+            && type_of(document, schema)?.logical_type == LogicalType::Variant
+        {
+            *document = function_call("JSON_STRING", vec![std::mem::take(document)])?;
+        }
         let arguments = args
             .iter()
             .map(|arg| {
@@ -134,11 +143,16 @@ impl Coercer {
                 })
             })
             .collect::<Result<Vec<_>>>()?;
-        let name = function.name();
         if name == "TYPEOF" {
             return self.type_text(&args, schema);
         }
         let (params, returns) = function.resolve(&arguments)?;
+        if matches!(
+            name,
+            "GREATEST" | "LEAST" | "ARRAY_SORT" | "ARRAY_MIN" | "ARRAY_MAX"
+        ) {
+            check_order(name, &returns)?;
+        }
         let args = args
             .into_iter()
             .zip(&params)

@@ -2,6 +2,8 @@
 
 use weir_dataflow::types::{LogicalField, LogicalType};
 
+use crate::error::ExprError;
+
 use LogicalType as T;
 
 /// STRING
@@ -42,6 +44,20 @@ pub fn is_temporal(logical_type: &LogicalType) -> bool {
 /// INTERVAL of either kind.
 pub fn is_interval(logical_type: &LogicalType) -> bool {
     matches!(logical_type, T::IntervalDayTime | T::IntervalYearMonth)
+}
+
+/// Checks that values of the type can be sorted. `operation` is what sorts them.
+///
+/// # Errors
+/// If the type is or contains VARIANT.
+pub fn check_order(operation: &str, logical_type: &LogicalType) -> crate::Result<()> {
+    if logical_type.has_variant() {
+        return Err(ExprError::Type(format!(
+            "{operation} does not support the type {logical_type}, because VARIANT values have no \
+             order; extract a value with JSON_VALUE"
+        )));
+    }
+    Ok(())
 }
 
 /// Precision and scale of an exact number, seen as a DECIMAL.

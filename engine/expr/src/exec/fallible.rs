@@ -25,7 +25,7 @@ pub(super) fn call(function: &Function, arguments: &[Expr], result: &DataType) -
         "__similar" => text(1).is_none(),
         "ELEMENT" | "JSON_ARRAY" | "JSON_OBJECT" | "LPAD" | "MAP" | "MAP_FROM_ARRAYS"
         | "RAND_INTEGER" | "REPEAT" | "RPAD" | "STR_TO_MAP" | "__json_objectagg"
-        | "__percentile" => true,
+        | "__percentile" | "PARSE_JSON" | "__variant_field" | "__variant_element" => true,
         name => name.starts_with("REGEXP") && text(1).is_none_or(may_backtrack),
     }
 }

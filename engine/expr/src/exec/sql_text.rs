@@ -43,7 +43,9 @@ fn call(name: &str, arguments: &[Expr]) -> String {
             let path: Vec<&str> = path.iter().map(name_of).collect();
             format!("{}.{}", operand(row), path.join("."))
         }
-        ("ITEM", [collection, index]) => format!("{}[{}]", operand(collection), text(index)),
+        ("ITEM" | "__variant_field" | "__variant_element", [collection, index]) => {
+            format!("{}[{}]", operand(collection), text(index))
+        }
         ("ARRAY" | "MAP", _) => format!("{name}[{}]", list(arguments)),
         // The other arguments stand for clauses.
         ("JSON_VALUE" | "JSON_QUERY" | "JSON_EXISTS", [_, _, _, ..]) => {

@@ -1,17 +1,23 @@
 //! What aggregates make of the values that they have collected: the planner puts these functions around ARRAY_AGG and COLLECT.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray, Float64Array, Float64Builder, ListArray, MapArray};
+use arrow::array::{
+    Array, ArrayRef, AsArray, Float64Array, Float64Builder, ListArray, MapArray, UInt32Array,
+};
 use arrow::buffer::{NullBuffer, OffsetBuffer};
-use arrow::compute::cast;
+use arrow::compute::{SortOptions, cast, take};
 use arrow::datatypes::{DataType, Float64Type, Int32Type, Int64Type};
-use datafusion_common::{Result, exec_err, internal_datafusion_err};
+use arrow::row::{RowConverter, SortField};
+use datafusion_common::{Result, exec_err, internal_datafusion_err, plan_err};
 use weir_dataflow::types::{LogicalField, LogicalType};
 
 use super::call::{Call, put, try_texts};
 use super::function::Function;
 use super::params::{Argument, Param, Returns};
+use crate::coerce::types::check_order;
+use crate::exec::float;
 use crate::value::json;
 
 use LogicalType as T;
@@ -35,6 +41,13 @@ pub(super) fn functions() -> Vec<Function> {
             Returns::Rule(percentile_type),
             percentile,
         ),
+        Function::new(
+            "__sorted_array_agg",
+            &[Param::Array, Param::Boolean],
+            Returns::Rule(sorted_type),
+            sorted,
+        )
+        .variadic(),
     ]
 }
 
@@ -70,7 +83,7 @@ fn json_object(call: &Call) -> Result<ArrayRef> {
     let lists = list_of(&lists)?;
     let absent = call.literal(1)? == "ABSENT";
     let object = |row: usize| -> Result<String> {
-        let (mut members, mut keys) = (Vec::new(), std::collections::HashSet::new());
+        let mut members = BTreeMap::new();
         let pairs = lists.value(row);
         let pairs = pairs.as_struct();
         let (names, values) = (pairs.column(0), pairs.column(1).as_string::<i32>());
@@ -83,7 +96,7 @@ fn json_object(call: &Call) -> Result<ArrayRef> {
                 return exec_err!("a key of JSON_OBJECTAGG must not be NULL");
             }
             let name = names.value(place);
-            if !keys.insert(name) {
+            if members.contains_key(name) {
                 return exec_err!(
                     "Key '{name}' is already present. Duplicate keys are not allowed in JSON_OBJECTAGG. Please ensure that keys are unique."
                 );
@@ -92,9 +105,12 @@ fn json_object(call: &Call) -> Result<ArrayRef> {
                 true => values.value(place),
                 false => "null",
             };
-            members.push(format!("{}:{value}", json::quote(name)));
+            members.insert(name, format!("{}:{value}", json::quote(name)));
         }
-        Ok(json::canonical(&format!("{{{}}}", members.join(","))))
+        Ok(format!(
+            "{{{}}}",
+            Vec::from_iter(members.into_values()).join(",")
+        ))
     };
     try_texts(call.rows, |row, out| {
         if lists.is_null(row) {
@@ -103,6 +119,70 @@ fn json_object(call: &Call) -> Result<ArrayRef> {
         }
         Some(object(row).map(|json| put(out, &json)))
     })
+}
+
+fn sorted_type(arguments: &[Argument]) -> Result<LogicalType> {
+    if let T::Array(element) = &arguments[0].logical_type
+        && let T::Row(fields) = &element.logical_type
+        && let Some(((_, value), keys)) = fields.split_first()
+        && arguments.len() == 2 * fields.len()
+    {
+        for (_, key) in keys {
+            check_order("ORDER BY", &key.logical_type)?;
+        }
+        let value = LogicalField::nullable(value.logical_type.clone());
+        return Ok(T::Array(Box::new(value)));
+    }
+    plan_err!("ARRAY_AGG with ORDER BY requires rows of a value and its sort keys")
+}
+
+/// `__sorted_array_agg(rows of a value and its sort keys, ignores NULLs, for each key: descending, NULLs first)`; NULL without values.
+fn sorted(call: &Call) -> Result<ArrayRef> {
+    let DataType::List(item) = &call.returns else {
+        return exec_err!("the result type of ARRAY_AGG must be an ARRAY");
+    };
+    let flag = |index: usize| -> Result<bool> {
+        Ok(call.rows > 0 && call.boolean(index)?.get(0) == Some(true))
+    };
+    let lists = call.array(0)?;
+    let lists = list_of(&lists)?;
+    let columns = lists.values().as_struct().columns();
+    let (mut keys, mut fields) = (Vec::new(), Vec::new());
+    for (index, key) in columns.iter().enumerate().skip(1) {
+        let options = SortOptions::new(flag(2 * index)?, flag(2 * index + 1)?);
+        let key = float::with_canonical_nan(Arc::clone(key));
+        fields.push(SortField::new_with_options(
+            key.data_type().clone(),
+            options,
+        ));
+        keys.push(key);
+    }
+    // Ties are broken by the value, so that the result does not depend on the order of arrival.
+    let values = &columns[0];
+    fields.push(SortField::new(values.data_type().clone()));
+    keys.push(Arc::clone(values));
+    let keys = RowConverter::new(fields)?.convert_columns(&keys)?;
+    let ignores_nulls = flag(1)?;
+    let skipped = values.logical_nulls().filter(|_| ignores_nulls);
+    let (mut order, mut lengths) = (Vec::new(), Vec::with_capacity(call.rows));
+    for (row, ends) in lists.value_offsets().windows(2).enumerate() {
+        let start = order.len();
+        if lists.is_valid(row) {
+            let is_kept = |place: &u32| {
+                (skipped.as_ref()).is_none_or(|nulls| nulls.is_valid(*place as usize))
+            };
+            order.extend((ends[0] as u32..ends[1] as u32).filter(is_kept));
+        }
+        order[start..].sort_unstable_by_key(|place| keys.row(*place as usize));
+        lengths.push(order.len() - start);
+    }
+    let nulls: NullBuffer = lengths.iter().map(|length| *length > 0).collect();
+    Ok(Arc::new(ListArray::try_new(
+        Arc::clone(item),
+        OffsetBuffer::from_lengths(lengths),
+        take(values, &UInt32Array::from(order), None)?,
+        Some(nulls),
+    )?))
 }
 
 fn percentile_type(arguments: &[Argument]) -> Result<LogicalType> {

@@ -84,7 +84,7 @@ fn string(call: &Call) -> Result<ArrayRef> {
         }
         let mut text = String::new();
         write(row, &mut text);
-        Some(size::check(text.len()).map(|()| put(out, &json::canonical(&text))))
+        Some(size::check(text.len()).map(|()| put(out, &text)))
     })
 }
 
@@ -102,9 +102,7 @@ struct Values {
 
 /// How a value gets into the text.
 enum Part {
-    /// Its writer produces the canonical form.
-    Scalar(Writer),
-    Nested(Writer),
+    Value(Writer),
     /// It is JSON already.
     Json,
 }
@@ -118,8 +116,7 @@ impl Values {
             let array = call.array(place)?;
             let part = match part {
                 'j' => Part::Json,
-                _ if array.data_type().is_nested() => Part::Nested(writer(&array)?),
-                _ => Part::Scalar(writer(&array)?),
+                _ => Part::Value(writer(&array)?),
             };
             values.push((array, part));
         }
@@ -137,13 +134,7 @@ impl Values {
             return Ok(!self.absent_on_null);
         }
         match part {
-            Part::Scalar(write) => write(row, out),
-            Part::Nested(write) => {
-                let mut text = String::new();
-                write(row, &mut text);
-                size::check(text.len())?;
-                out.push_str(&json::canonical(&text));
-            }
+            Part::Value(write) => write(row, out),
             Part::Json => {
                 let given = array.as_string::<i32>().value(row);
                 match json::first_value(given) {

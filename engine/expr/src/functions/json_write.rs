@@ -1,5 +1,7 @@
 //! Values as JSON, for the types that Flink writes so.
 
+use std::collections::BTreeMap;
+
 use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::compute::cast;
 use arrow::datatypes::DataType;
@@ -35,7 +37,7 @@ pub(super) fn check(logical_type: &LogicalType) -> Result<()> {
     }
 }
 
-/// Appends the JSON of a row.
+/// Appends the JSON of a row. The keys of objects are in order.
 pub(super) type Writer = Box<dyn Fn(usize, &mut String)>;
 
 /// A writer for a column; "null" for NULLs.
@@ -62,6 +64,11 @@ fn plain(column: &ArrayRef, logical_type: &LogicalType) -> Result<Writer> {
         T::Map(key, value) => map(column, key, value),
         T::Row(fields) => row(column, fields),
         T::Multiset(_) => exec_err!("cannot convert a MULTISET to JSON"),
+        T::Variant => {
+            let texts = cast_array(column, logical_type, &STRING, OnError::Fail)?;
+            let texts = texts.as_string::<i32>().clone();
+            Ok(Box::new(move |row, out| out.push_str(texts.value(row))))
+        }
         T::Binary(_) | T::VarBinary(_) => {
             let bytes = column.as_binary::<i32>().clone();
             Ok(Box::new(move |row, out| {
@@ -135,14 +142,17 @@ fn map(column: &ArrayRef, key: &LogicalField, value: &LogicalField) -> Result<Wr
     let write = writer(map.values().as_ref(), &value.logical_type)?;
     let offsets = map.offsets().clone();
     Ok(Box::new(move |row, out| {
+        // Of the entries with the same key, the last one counts.
+        let places = offsets[row] as usize..offsets[row + 1] as usize;
+        let entries: BTreeMap<_, _> = places.map(|place| (keys.value(place), place)).collect();
         out.push('{');
-        for (index, place) in (offsets[row]..offsets[row + 1]).enumerate() {
+        for (index, (key, place)) in entries.into_iter().enumerate() {
             if index > 0 {
                 out.push(',');
             }
-            json::write_quoted(keys.value(place as usize), out);
+            json::write_quoted(key, out);
             out.push(':');
-            write(place as usize, out);
+            write(place, out);
         }
         out.push('}');
     }))
@@ -150,7 +160,9 @@ fn map(column: &ArrayRef, key: &LogicalField, value: &LogicalField) -> Result<Wr
 
 fn row(column: &ArrayRef, fields: &[(String, LogicalField)]) -> Result<Writer> {
     let mut writers = Vec::with_capacity(fields.len());
-    for ((name, field), column) in fields.iter().zip(column.as_struct().columns()) {
+    let named = fields.iter().zip(column.as_struct().columns());
+    let named = named.map(|((name, field), column)| (name, (field, column)));
+    for (name, (field, column)) in named.collect::<BTreeMap<_, _>>() {
         writers.push((
             json::quote(name),
             writer(column.as_ref(), &field.logical_type)?,

@@ -32,6 +32,7 @@ mod temporal_round;
 mod text_or_bytes;
 mod unit;
 mod url;
+mod variant;
 mod whole_buffer;
 
 use std::collections::HashMap;
@@ -68,6 +69,7 @@ static ALL: LazyLock<Vec<Arc<ScalarUDF>>> = LazyLock::new(|| {
         temporal::functions(),
         text_or_bytes::functions(),
         url::functions(),
+        variant::functions(),
     ];
     groups
         .into_iter()

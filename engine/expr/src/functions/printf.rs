@@ -30,6 +30,9 @@ pub(super) fn functions() -> Vec<Function> {
 
 fn result(arguments: &[Argument]) -> Result<LogicalType> {
     for argument in &arguments[1..] {
+        if argument.logical_type == T::Variant {
+            return plan_err!("PRINTF cannot format VARIANT; convert it with JSON_STRING");
+        }
         if let nested @ (T::Array(_) | T::Map(..) | T::Multiset(_) | T::Row(_)) =
             &argument.logical_type
         {

@@ -4,7 +4,7 @@ use arrow::datatypes::{DataType, Field, SchemaRef};
 use weir_dataflow::Result;
 use weir_proto::v1;
 
-use crate::tables::fields::{Placed, clock_text};
+use crate::tables::fields::{Placed, clock_text, input_field};
 use crate::tables::number::{OVER_PAST, OVER_PENDING, ROWS};
 use crate::tables::row_store::order_text;
 use crate::tables::{
@@ -25,10 +25,22 @@ pub(crate) fn over_detail(spec: &v1::OverAggregate, placed: &Placed<'_>) -> Resu
     }
     let unit = if spec.rows { "rows" } else { "ms" };
     let clock = clock_text(spec.processing_time);
+    let [input] = schemas(&placed.inputs)?;
+    let condition = match stored_rows_filter(&spec.calls) {
+        Some(filter) => format!(" where {}", input_field(input, filter)?.name()),
+        None => String::new(),
+    };
     Ok(match spec.preceding {
-        Some(preceding) => format!("{preceding} {unit} preceding{clock}"),
+        Some(preceding) => format!("{preceding} {unit} preceding{condition}{clock}"),
         None => format!("unbounded {unit}{clock}"),
     })
+}
+
+/// The column that says which rows are stored, if the calls are LAG with IGNORE NULLS.
+pub fn stored_rows_filter(calls: &[v1::OverCall]) -> Option<usize> {
+    let call = calls.first()?.call.as_ref()?;
+    let filter = call.filter.filter(|_| call.function == "LAG");
+    filter.map(|column| column as usize)
 }
 
 /// The tables of OVER ordered by time.

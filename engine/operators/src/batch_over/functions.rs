@@ -10,7 +10,7 @@ use weir_dataflow::{Error, Result};
 use weir_proto::v1;
 
 use super::layout::Layout;
-use crate::over::{Evaluation, FrameCalls, Sorted};
+use crate::over::{Evaluation, FrameCalls, Sorted, Steps};
 
 /// The calls of one OVER window.
 pub struct Functions {
@@ -37,6 +37,7 @@ struct Shift {
     offset: i64,
     /// The value, then optionally the default and a column that replaces `offset`.
     arguments: Vec<usize>,
+    filter: Option<usize>,
 }
 
 impl Functions {
@@ -110,6 +111,7 @@ impl Function {
             direction,
             offset: over.offset,
             arguments: arguments.clone(),
+            filter: call.filter.map(|column| column as usize),
         };
         Ok(match call.function.as_str() {
             "ROW_NUMBER" => Self::RowNumber,
@@ -153,15 +155,15 @@ impl Shift {
         let offsets = offsets
             .as_ref()
             .map(|offsets| offsets.as_primitive::<Int64Type>());
+        let steps = Steps::new(rows, self.filter);
         let target = |(row, partition): (u32, &std::ops::Range<u32>)| {
             let offset = match offsets {
                 Some(offsets) if offsets.is_null(row as usize) => return None,
                 Some(offsets) => offsets.value(row as usize),
                 None => self.offset,
             };
-            let target = i64::from(row).checked_add(offset.checked_mul(self.direction)?)?;
-            u32::try_from(target)
-                .ok()
+            steps
+                .from(row, offset.checked_mul(self.direction)?)
                 .filter(|row| partition.contains(row))
         };
         let targets: UInt32Array = layout.rows().map(target).collect();

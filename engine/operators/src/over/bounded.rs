@@ -1,6 +1,8 @@
 //! Frames that begin some rows or some time in front of the current row: the rows that they may reach are kept, and each firing slides over them.
 
-use arrow::array::ArrayRef;
+use std::borrow::Cow;
+
+use arrow::array::{ArrayRef, AsArray};
 use arrow::compute::concat_batches;
 use arrow::datatypes::{DataType, SchemaRef};
 use weir_dataflow::key::{EncodedKeys, KeyEncoder};
@@ -39,6 +41,8 @@ pub struct Bounded {
     has_peers: bool,
     /// Flink gives LAG an unbounded frame, which drops every late row.
     takes_late_rows: bool,
+    /// See [`tables::stored_rows_filter`].
+    filter: Option<usize>,
     /// For a RANGE in event time.
     cleanup: Option<ValueTable<Cleanup>>,
     /// The slots in `past` of the keys that were last resolved in `cleanup`.
@@ -60,6 +64,7 @@ impl Bounded {
         let input = &declared.rest.projected()?;
         let mut functions = calls.iter().filter_map(|over| over.call.as_ref());
         let takes_late_rows = functions.all(|call| call.function != "LAG");
+        let filter = tables::stored_rows_filter(calls);
         let calls = FrameCalls::new(calls, input, outputs, Evaluation::Slide)?;
         let preceding = spec.preceding.unwrap_or_default();
         let all: Vec<usize> = (0..input.fields().len()).collect();
@@ -76,6 +81,7 @@ impl Bounded {
             has_peers: !spec.processing_time,
             preceding,
             takes_late_rows,
+            filter,
             cleanup: (!spec.rows && !spec.processing_time)
                 .then(|| ValueTable::new(CLEANUP, context).derived_with_timers()),
             past_slots: Vec::new(),
@@ -296,8 +302,15 @@ impl Bounded {
             .encode_into(rows.arguments, &mut self.encoded)?;
         // Of the newest row the time is needed: rows in front of it come too late.
         let reach = usize::try_from(self.preceding.max(1)).unwrap_or(usize::MAX);
+        let filter = self
+            .filter
+            .map(|column| rows.arguments.column(column).as_boolean());
         for rows_of in &sorted.partitions {
             let slot = slots[rows_of[0] as usize];
+            let mut rows_of = Cow::from(rows_of);
+            if let Some(filter) = filter {
+                rows_of.to_mut().retain(|row| filter.value(*row as usize));
+            }
             let skipped = if self.rows_frame {
                 rows_of.len().saturating_sub(reach)
             } else {

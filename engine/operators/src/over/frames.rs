@@ -4,13 +4,14 @@ use std::cmp::Ordering;
 use std::collections::VecDeque;
 
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, UInt32Array, make_comparator};
-use arrow::compute::{SortOptions, concat, take, take_arrays};
+use arrow::compute::{SortOptions, concat, is_not_null, take, take_arrays};
 use arrow::datatypes::{DataType, SchemaRef};
 use weir_common::limits::BATCH_ROWS;
 use weir_dataflow::Result;
 use weir_layout::tables::Aggregates;
 use weir_proto::v1;
 
+use super::steps::Steps;
 use crate::accumulator::{Accumulators, AggregatePlan, results};
 use crate::rank::order::comparable;
 use crate::state::rows_of;
@@ -42,9 +43,10 @@ enum Found {
     Last(Picked),
     /// MIN or MAX of a sliding frame: the value that has this order relative to the others.
     Extreme(Picked, Ordering),
-    /// LAG: so many rows in front of the last row of the same time, as Flink has it.
+    /// LAG: so many rows in front of the last row of the same time, as Flink has it. Only rows that pass the filter count.
     Lag {
         value: usize,
+        filter: Option<usize>,
         offset: usize,
         default: Option<usize>,
     },
@@ -94,6 +96,7 @@ impl FrameCalls {
                 "LAST_VALUE" => Found::Last(picked()),
                 "LAG" => Found::Lag {
                     value: argument(0).unwrap_or_default(),
+                    filter: picked().filter,
                     offset: usize::try_from(over.offset).unwrap_or_default(),
                     default: argument(1),
                 },
@@ -139,11 +142,12 @@ impl FrameCalls {
                 Found::Extreme(picked, order) => sorted.extreme(picked, *order)?,
                 Found::Lag {
                     value,
+                    filter,
                     offset,
                     default,
                 } => {
                     let default = default.map(|column| arguments.column(column));
-                    sorted.lag(*value, *offset as u32, default)?
+                    sorted.lag(*value, *filter, *offset, default)?
                 }
             });
         }
@@ -286,22 +290,23 @@ impl Sorted {
         })
     }
 
-    fn lag(&self, value: usize, offset: u32, default: Option<&ArrayRef>) -> Result<ArrayRef> {
-        let is_there = |(start, last): &(u32, u32)| last - start >= offset;
-        let rows: UInt32Array = self
-            .peers
-            .iter()
-            .map(|peers| is_there(peers).then(|| peers.1 - offset))
-            .collect();
+    fn lag(
+        &self,
+        value: usize,
+        filter: Option<usize>,
+        offset: usize,
+        default: Option<&ArrayRef>,
+    ) -> Result<ArrayRef> {
+        let steps = Steps::new(&self.rows, filter);
+        let offset = -i64::try_from(offset).unwrap_or(i64::MAX);
+        let target =
+            |(start, last): &(u32, u32)| steps.from(*last, offset).filter(|row| row >= start);
+        let rows: UInt32Array = self.peers.iter().map(target).collect();
         let lagged = take(self.rows.column(value), &rows, None)?;
         let Some(default) = default else {
             return Ok(lagged);
         };
-        let mask: arrow::array::BooleanArray = self
-            .peers
-            .iter()
-            .map(|peers| Some(is_there(peers)))
-            .collect();
+        let mask = is_not_null(&rows)?;
         Ok(arrow::compute::kernels::zip::zip(&mask, &lagged, default)?)
     }
 }

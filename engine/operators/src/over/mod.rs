@@ -10,6 +10,7 @@ mod bounded;
 mod cleanup;
 mod frames;
 mod running;
+mod steps;
 
 use arrow::array::{ArrayRef, BooleanArray, RecordBatch, UInt32Array};
 use arrow::compute::{concat_batches, filter_record_batch, take_record_batch};
@@ -29,6 +30,7 @@ use crate::window::millis;
 use bounded::Bounded;
 pub(crate) use frames::{Evaluation, FrameCalls, Sorted, take_rows};
 use running::Running;
+pub(crate) use steps::Steps;
 
 /// See [`v1::OverAggregate`].
 pub struct Over {

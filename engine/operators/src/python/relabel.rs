@@ -1,13 +1,13 @@
 //! Changes the Arrow type of a column without changing its buffers.
 //!
-//! pyarrow cannot represent year-month intervals, so they travel as their number of months. Results
-//! also lack the names, nullability and metadata of nested fields.
+//! pyarrow cannot represent year-month intervals, so they travel as their number of months. A VARIANT
+//! travels as JSON text. Results also lack the names, nullability and metadata of nested fields.
 
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayData, ArrayRef, make_array};
 use arrow::datatypes::{DataType, FieldRef, IntervalUnit};
-use weir_dataflow::{Error, Result};
+use weir_dataflow::{Error, Result, variant};
 
 /// The type in which a column travels to and from the worker.
 pub(super) fn wire_type(data_type: &DataType) -> DataType {
@@ -17,6 +17,7 @@ pub(super) fn wire_type(data_type: &DataType) -> DataType {
     };
     match data_type {
         DataType::Interval(IntervalUnit::YearMonth) => DataType::Int32,
+        _ if variant::is_variant(data_type) => DataType::Utf8,
         DataType::List(element) => DataType::List(field(element)),
         DataType::Map(entries, sorted) => DataType::Map(field(entries), *sorted),
         DataType::Struct(fields) => DataType::Struct(fields.iter().map(field).collect()),
@@ -25,12 +26,14 @@ pub(super) fn wire_type(data_type: &DataType) -> DataType {
 }
 
 /// # Errors
-/// If the two types have different layouts.
+/// If the two types have different layouts, or the text of a VARIANT is invalid.
 pub(crate) fn relabel(column: &ArrayRef, data_type: &DataType) -> Result<ArrayRef> {
-    match column.data_type() == data_type {
-        true => Ok(Arc::clone(column)),
-        false => Ok(make_array(relabel_data(column.to_data(), data_type)?)),
+    if column.data_type() == data_type {
+        return Ok(Arc::clone(column));
     }
+    let data = variant::to_text(column)?.to_data();
+    let data = relabel_data(data, &variant::text_type(data_type))?;
+    variant::from_text(&make_array(data), data_type)
 }
 
 fn relabel_data(data: ArrayData, target: &DataType) -> Result<ArrayData> {

@@ -1,6 +1,12 @@
 //! The aggregate functions that a query can name.
 
+use sqlparser::ast::{
+    DuplicateTreatment, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Ident,
+    ObjectName,
+};
+
 use super::composite::COMPOSITE;
+use crate::context::PlanContext;
 use crate::error::{Result, SqlError};
 
 /// Those that operators implement. Others are made of them and more: see [`COMPOSITE`].
@@ -14,9 +20,10 @@ const KNOWN: [&str; 7] = [
     "LAST_VALUE",
 ];
 
-/// Those that Flink has besides: for bounded input only, or over the type BITMAP.
-const NOT_YET: [&str; 9] = [
-    "APPROX_COUNT_DISTINCT",
+pub(super) const APPROX_COUNT_DISTINCT: &str = "APPROX_COUNT_DISTINCT";
+
+/// Those that Flink has besides, over the type BITMAP.
+const NOT_YET: [&str; 8] = [
     "BITMAP_BUILD_AGG",
     "BITMAP_BUILD_CARDINALITY_AGG",
     "BITMAP_AND_AGG",
@@ -41,12 +48,39 @@ pub(super) fn find(name: &str) -> Result<Option<&'static str>> {
     {
         return Ok(Some("GROUPING"));
     }
-    Ok(KNOWN.iter().chain(&COMPOSITE).find(same).copied())
+    Ok(names().find(|known| known.eq_ignore_ascii_case(name)))
 }
 
 /// The names that a misspelt function may mean.
 pub(super) fn names() -> impl Iterator<Item = &'static str> {
-    KNOWN.into_iter().chain(COMPOSITE)
+    KNOWN
+        .into_iter()
+        .chain(COMPOSITE)
+        .chain([APPROX_COUNT_DISTINCT])
+}
+
+/// The COUNT(DISTINCT ...) that replaces a call of APPROX_COUNT_DISTINCT.
+pub(super) fn exact_count(context: &PlanContext<'_>, approximate: &Function) -> Result<Function> {
+    if !context.options.is_batch() {
+        let message = format!("{APPROX_COUNT_DISTINCT} is not supported in streaming mode");
+        return Err(SqlError::refusing(message).hint("use COUNT(DISTINCT ...)"));
+    }
+    let mut count = approximate.clone();
+    count.name = ObjectName::from(vec![Ident::new("COUNT")]);
+    match &mut count.args {
+        FunctionArguments::List(list)
+            if matches!(
+                list.args[..],
+                [FunctionArg::Unnamed(FunctionArgExpr::Expr(_))]
+            ) =>
+        {
+            list.duplicate_treatment = Some(DuplicateTreatment::Distinct);
+            Ok(count)
+        }
+        _ => Err(SqlError::new(format!(
+            "{APPROX_COUNT_DISTINCT} takes one argument"
+        ))),
+    }
 }
 
 #[cfg(test)]
@@ -58,10 +92,10 @@ mod tests {
         assert_eq!(find("count").unwrap(), Some("COUNT"));
         assert_eq!(find("lower").unwrap(), None);
         assert!(
-            find("APPROX_COUNT_DISTINCT")
+            find("BITMAP_OR_AGG")
                 .unwrap_err()
                 .to_string()
-                .contains("APPROX_COUNT_DISTINCT is not supported yet")
+                .contains("BITMAP_OR_AGG is not supported yet")
         );
     }
 }

@@ -31,7 +31,7 @@ const NULLARY: [&str; 7] = [
 ];
 
 /// Functions of Flink that are not built.
-const UNBUILT: [&str; 14] = [
+const UNBUILT: [&str; 12] = [
     "BITMAP_AND",
     "BITMAP_ANDNOT",
     "BITMAP_BUILD",
@@ -44,8 +44,6 @@ const UNBUILT: [&str; 14] = [
     "BITMAP_XOR",
     "OBJECT_OF",
     "OBJECT_UPDATE",
-    "PARSE_JSON",
-    "TRY_PARSE_JSON",
 ];
 
 /// Functions of other databases, and how Flink says the same.
@@ -247,6 +245,15 @@ fn call(analyzer: &mut Analyzer<'_>, function: &Function, whole: &ast::Expr) -> 
         return Ok(call);
     }
     let name = function.name.to_string().replace('`', "");
+    if name.eq_ignore_ascii_case(aggregate::APPROX_COUNT_DISTINCT)
+        && super::python::aggregate::find(analyzer.context, function)?.is_none()
+    {
+        let count = aggregate::exact_count(analyzer.context, function);
+        return call(analyzer, &count.map_err(|error| error.at(whole))?, whole);
+    }
+    if let Some(variance) = composite::variance_of_sums(analyzer, &name, function)? {
+        return Ok(variance);
+    }
     if let Some(window) = &function.over {
         return over::collect(analyzer, &name, function, window).map_err(|error| error.at(whole));
     }
@@ -398,7 +405,7 @@ fn read_composite(
         .map(|expr| analyzer.typed(expr));
     let typed = typed.collect::<Result<Vec<_>>>()?;
     let filter = read_filter(analyzer, function)?;
-    let composite = composite::compose(name, typed, arguments.ignores_nulls, Place::Grouped)
+    let composite = composite::compose(name, typed, &arguments, Place::Grouped)
         .map_err(|error| error.at(whole))?;
     let mut calls = Vec::with_capacity(composite.parts.len());
     for part in &composite.parts {

@@ -4,13 +4,14 @@
 use datafusion_common::ScalarValue;
 use datafusion_expr::{Case, Cast, Expr, Operator, binary_expr};
 use sqlparser::ast::{
-    self, Function, FunctionArg, FunctionArgExpr, FunctionArgumentClause, FunctionArguments,
-    JsonNullClause, NullTreatment,
+    self, DuplicateTreatment, Function, FunctionArg, FunctionArgExpr, FunctionArgumentClause,
+    FunctionArguments, JsonNullClause, NullTreatment,
 };
 use weir_dataflow::agg::{ARRAY_AGG_IGNORE_NULLS, SQUARED_DISTANCES};
 use weir_dataflow::types::{LogicalField, LogicalType};
 
-use super::expr::AggregateCall;
+use super::expr::{AggregateCall, Analyzer};
+use super::over_window::Direction;
 use crate::error::{Result, SqlError};
 use crate::rel::expr::{literal_expr, scalar, text};
 use crate::rel::inputs;
@@ -33,10 +34,25 @@ pub(super) const COMPOSITE: [&str; 12] = [
 
 /// What is written between the parentheses of a call, but for DISTINCT.
 pub(super) struct Arguments<'a> {
+    /// The arguments, then the sort keys.
     pub expressions: Vec<&'a ast::Expr>,
+    /// ARRAY_AGG: one for each sort key.
+    pub order: Vec<Direction>,
     /// ARRAY_AGG: `IGNORE NULLS`, JSON_ARRAYAGG and JSON_OBJECTAGG: `ABSENT ON NULL`.
     pub ignores_nulls: bool,
 }
+
+impl Arguments<'_> {
+    /// The arguments of [`SORTED_ARRAY_AGG`] that follow the collected rows.
+    pub fn sort_flags(&self) -> impl Iterator<Item = bool> {
+        let keys = self.order.iter();
+        let keys = keys.flat_map(|key| [key.descending, key.nulls_first]);
+        std::iter::once(self.ignores_nulls).chain(keys)
+    }
+}
+
+/// The scalar function that sorts what ARRAY_AGG has collected.
+pub(super) const SORTED_ARRAY_AGG: &str = "__sorted_array_agg";
 
 /// Where the rows of a call come from decides how variances are computed: Flink sums squares with OVER, and distances from the mean elsewhere.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -68,6 +84,7 @@ pub(super) fn arguments<'a>(name: &str, function: &'a Function) -> Result<Argume
     };
     let mut arguments = Arguments {
         expressions: Vec::new(),
+        order: Vec::new(),
         ignores_nulls: name == "JSON_ARRAYAGG",
     };
     for argument in &list.args {
@@ -88,6 +105,22 @@ pub(super) fn arguments<'a>(name: &str, function: &'a Function) -> Result<Argume
             FunctionArgumentClause::JsonNullClause(written) => {
                 arguments.ignores_nulls = *written == JsonNullClause::AbsentOnNull;
             }
+            FunctionArgumentClause::OrderBy(keys) if name == "ARRAY_AGG" => {
+                let [value] = arguments.expressions[..] else {
+                    return Err(SqlError::new("ARRAY_AGG takes one argument"));
+                };
+                if list.duplicate_treatment == Some(DuplicateTreatment::Distinct)
+                    && keys.iter().any(|key| key.expr != *value)
+                {
+                    return Err(SqlError::new(
+                        "with DISTINCT, ARRAY_AGG can be ordered only by its argument",
+                    ));
+                }
+                for key in keys {
+                    arguments.expressions.push(&key.expr);
+                    arguments.order.push(Direction::of(&key.options));
+                }
+            }
             FunctionArgumentClause::OrderBy(_) => {
                 return Err(SqlError::unsupported(format!("ORDER BY in {name}")));
             }
@@ -106,14 +139,16 @@ pub(super) fn arguments<'a>(name: &str, function: &'a Function) -> Result<Argume
     }
 }
 
-/// Takes a call apart. `arguments` with their types, coerced; `ignores_nulls`: see [`Arguments`].
+/// Takes a call apart. `arguments` with their types, coerced.
 pub(super) fn compose(
     name: &'static str,
     arguments: Vec<(Expr, LogicalField)>,
-    ignores_nulls: bool,
+    written: &Arguments<'_>,
     place: Place,
 ) -> Result<Composite> {
+    let ignores_nulls = written.ignores_nulls;
     match name {
+        "ARRAY_AGG" if !written.order.is_empty() => sorted_array(arguments, written),
         "LISTAGG" => listagg(arguments),
         "ARRAY_AGG" | "COLLECT" => {
             let [(argument, _)] = one(name, arguments)?;
@@ -143,6 +178,42 @@ pub(super) fn compose(
         "PERCENTILE" => percentile(arguments),
         _ => variance(name, arguments, place),
     }
+}
+
+fn sorted_array(
+    arguments: Vec<(Expr, LogicalField)>,
+    written: &Arguments<'_>,
+) -> Result<Composite> {
+    let row = arguments.into_iter().map(|(expr, _)| expr).collect();
+    let flags = written.sort_flags().map(|flag| literal_expr(flag.into()));
+    let flags: Vec<Expr> = flags.collect();
+    Ok(Composite {
+        parts: vec![Part {
+            function: "ARRAY_AGG",
+            argument: scalar("ROW", row)?,
+        }],
+        result: Box::new(move |parts| scalar(SORTED_ARRAY_AGG, [parts, &flags].concat())),
+    })
+}
+
+pub(super) fn is_variance(name: &str) -> bool {
+    COMPOSITE.contains(&name) && (name.starts_with("STDDEV") || name.starts_with("VAR"))
+}
+
+/// Resolves `$STDDEV_POP(sum of squares, sum, count)` and its kin, which MATCH_RECOGNIZE puts in place of a variance.
+pub(super) fn variance_of_sums(
+    analyzer: &mut Analyzer<'_>,
+    name: &str,
+    function: &Function,
+) -> Result<Option<Expr>> {
+    let Some(name) = name.strip_prefix('$').filter(|name| is_variance(name)) else {
+        return Ok(None);
+    };
+    let sums = arguments(name, function)?.expressions.into_iter();
+    let sums = sums.map(|sum| analyzer.typed(sum)).collect::<Result<_>>()?;
+    let [(squares, _), sum, (count, _)] = one(name, sums)?;
+    let composite = variance(name, vec![sum.clone()], Place::Over)?;
+    (composite.result)(&[squares, sum.0, count]).map(Some)
 }
 
 fn one<const N: usize>(
@@ -282,11 +353,7 @@ fn percentile(mut arguments: Vec<(Expr, LogicalField)>) -> Result<Composite> {
     })
 }
 
-fn variance(
-    name: &'static str,
-    arguments: Vec<(Expr, LogicalField)>,
-    place: Place,
-) -> Result<Composite> {
+fn variance(name: &str, arguments: Vec<(Expr, LogicalField)>, place: Place) -> Result<Composite> {
     let [(argument, field)] = one(name, arguments)?;
     if !is_numeric(&field) {
         return Err(SqlError::new(format!(

@@ -11,6 +11,7 @@ use datafusion_expr::expr::InList;
 use datafusion_expr::{Case, Expr, Like, Operator};
 use sqlparser::ast::{self, AccessExpr, BinaryOperator, Subscript, UnaryOperator, Visitor};
 use weir_dataflow::types::{LogicalField, LogicalType};
+use weir_expr::coerce::types::{is_integer, is_text};
 
 use super::over::Overs;
 use super::python::analyze::cast_arguments;
@@ -383,6 +384,18 @@ impl<'a> Analyzer<'a> {
                         fields.len()
                     ))),
                 }
+            }
+            (LogicalType::Variant, _) => {
+                let function = match self.type_of_raw(&index)?.logical_type {
+                    name if is_text(&name) => "__variant_field",
+                    number if is_integer(&number) => "__variant_element",
+                    other => {
+                        return Err(SqlError::new(format!(
+                            "the index of a VARIANT must be a string or an integer, not {other}"
+                        )));
+                    }
+                };
+                expr::scalar(function, vec![value, index])
             }
             _ => expr::scalar("ITEM", vec![value, index]),
         }

@@ -12,6 +12,7 @@ use weir_proto::v1::match_value::Pick;
 
 use super::aggregate;
 use super::call::takes_unit;
+use super::composite::{self, SORTED_ARRAY_AGG};
 use super::expr::{Analyzer, name_in_front};
 use super::scope::Scope;
 use crate::context::PlanContext;
@@ -147,13 +148,59 @@ impl Values {
                 "DISTINCT or FILTER in MATCH_RECOGNIZE",
             ));
         }
-        Ok(Some(self.ask(Asked {
+        Ok(Some(match argument {
+            Some(_) if known == "ARRAY_AGG" => self.array_agg(function)?,
+            Some(argument) if composite::is_variance(known) => {
+                let square = ast::Expr::BinaryOp {
+                    left: Box::new(argument.clone()),
+                    op: ast::BinaryOperator::Multiply,
+                    right: Box::new(argument.clone()),
+                };
+                let sums = [
+                    ("SUM", square),
+                    ("SUM", argument.clone()),
+                    ("COUNT", argument),
+                ];
+                let sums = sums.map(|(name, value)| self.aggregate(variable, name, Some(value)));
+                call_in_place_of(function, &format!("${known}"), sums)
+            }
+            argument => self.aggregate(variable, known, argument),
+        }))
+    }
+
+    fn aggregate(
+        &mut self,
+        variable: Option<usize>,
+        function: &'static str,
+        argument: Option<ast::Expr>,
+    ) -> ast::Expr {
+        self.ask(Asked {
             variable,
             pick: Pick::Aggregate,
             offset: 0,
-            function: known,
+            function,
             argument,
-        })))
+        })
+    }
+
+    fn array_agg(&mut self, function: &ast::Function) -> Result<ast::Expr> {
+        let written = composite::arguments("ARRAY_AGG", function)?;
+        if let [argument] = written.expressions[..] {
+            let (variable, argument) = self.strip(argument)?;
+            let name = if written.ignores_nulls {
+                ARRAY_AGG_IGNORE_NULLS
+            } else {
+                "ARRAY_AGG"
+            };
+            return Ok(self.aggregate(variable, name, Some(argument)));
+        }
+        let fields = written.expressions.iter().copied().cloned();
+        let (variable, row) = self.strip(&call_in_place_of(function, "ROW", fields))?;
+        let rows = self.aggregate(variable, "ARRAY_AGG", Some(row));
+        let flags = written.sort_flags();
+        let flags = flags.map(|flag| ast::Expr::value(ast::Value::Boolean(flag)));
+        let arguments = std::iter::once(rows).chain(flags);
+        Ok(call_in_place_of(function, SORTED_ARRAY_AGG, arguments))
     }
 
     /// LISTAGG(x [, separator]) joins the collected values.
@@ -168,11 +215,7 @@ impl Values {
             }
         };
         let (variable, argument) = self.strip(argument)?;
-        let collected = self.ask(Asked {
-            pick: Pick::Aggregate,
-            function: ARRAY_AGG_IGNORE_NULLS,
-            ..last(variable, argument)
-        });
+        let collected = self.aggregate(variable, ARRAY_AGG_IGNORE_NULLS, Some(argument));
         let mut join = function.clone();
         join.name = ast::ObjectName::from(vec![Ident::new("ARRAY_JOIN")]);
         if let FunctionArguments::List(list) = &mut join.args {
@@ -317,6 +360,24 @@ fn last(variable: Option<usize>, argument: ast::Expr) -> Asked {
         function: "",
         argument: Some(argument),
     }
+}
+
+fn call_in_place_of(
+    written: &ast::Function,
+    name: &str,
+    arguments: impl IntoIterator<Item = ast::Expr>,
+) -> ast::Expr {
+    let unnamed = |expr| FunctionArg::Unnamed(FunctionArgExpr::Expr(expr));
+    ast::Expr::Function(ast::Function {
+        name: ast::ObjectName::from(vec![Ident::new(name)]),
+        args: FunctionArguments::List(ast::FunctionArgumentList {
+            duplicate_treatment: None,
+            args: arguments.into_iter().map(unnamed).collect(),
+            clauses: Vec::new(),
+        }),
+        null_treatment: None,
+        ..written.clone()
+    })
 }
 
 fn name_of(value: usize) -> String {

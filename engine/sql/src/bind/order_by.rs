@@ -5,6 +5,7 @@ use datafusion_expr::Expr;
 use sqlparser::ast::{
     self, Ident, LimitClause, OrderByExpr, OrderByKind, Query, SelectItem, SetExpr, Spanned,
 };
+use weir_expr::coerce::types::check_order;
 
 use super::expr::Analyzer;
 use super::literal;
@@ -81,6 +82,10 @@ impl Binder<'_> {
             true => body.clone(),
             false => self.with_hidden(query, body, &hidden)?,
         };
+        for (key, place) in keys.iter().zip(&places) {
+            check_order("ORDER BY", &rel.columns[*place].field.logical_type)
+                .map_err(|error| SqlError::new(error.to_string()).at(&key.expr))?;
+        }
         let order = keys.iter().zip(places).map(|(key, column)| {
             let direction = Direction::of(&key.options);
             SortKey {

@@ -10,10 +10,11 @@ use datafusion_common::{Column as DfColumn, ScalarValue};
 use datafusion_expr::{Cast, Expr};
 use sqlparser::ast::{
     DuplicateTreatment, Function, FunctionArg, FunctionArgExpr, FunctionArguments,
-    NamedWindowDefinition, Spanned, WindowSpec, WindowType,
+    NamedWindowDefinition, NullTreatment, Spanned, WindowSpec, WindowType,
 };
 use sqlparser::tokenizer::Location;
 use weir_dataflow::types::{LogicalField, LogicalType};
+use weir_expr::coerce::types::check_order;
 
 use super::call::{check_count, gives_proctime, written_call};
 use super::composite::{self, COMPOSITE, Composite, Part, Place};
@@ -153,7 +154,8 @@ fn read(
     if let Some(name) = COMPOSITE.iter().find(|name| **name == function_name) {
         return read_composite(analyzer, name, function, spec);
     }
-    if function.null_treatment.is_some() || !function.within_group.is_empty() {
+    let is_shift = matches!(function_name, "LAG" | "LEAD");
+    if (function.null_treatment.is_some() && !is_shift) || !function.within_group.is_empty() {
         return Err(SqlError::unsupported(format!("{function}")));
     }
     let FunctionArguments::List(list) = &function.args else {
@@ -180,6 +182,10 @@ fn read(
         "NTILE" => take_buckets(&mut arguments)?,
         _ => 0,
     };
+    let mut window = read_window(analyzer, function_name, offset, spec)?;
+    if function.null_treatment == Some(NullTreatment::IgnoreNulls) {
+        window.filter = arguments.first().cloned().map(Expr::is_not_null);
+    }
     let call = Call {
         digest: 0,
         function: function_name,
@@ -187,7 +193,7 @@ fn read(
         offset,
         distinct: list.duplicate_treatment == Some(DuplicateTreatment::Distinct)
             && !matches!(function_name, "MIN" | "MAX"),
-        window: read_window(analyzer, function_name, offset, spec)?,
+        window,
     };
     Ok((vec![call], None))
 }
@@ -205,7 +211,7 @@ fn read_composite(
         .iter()
         .map(|expr| analyzer.typed(expr));
     let typed = typed.collect::<Result<Vec<_>>>()?;
-    let composite = composite::compose(name, typed, arguments.ignores_nulls, Place::Over)?;
+    let composite = composite::compose(name, typed, &arguments, Place::Over)?;
     calls_of(analyzer, name, composite, function, spec)
 }
 
@@ -325,8 +331,11 @@ impl Overs {
         }
         let mut order = Vec::with_capacity(window.order.len());
         for (expr, direction) in &window.order {
+            let key = typed(expr).map_err(located)?;
+            check_order("ORDER BY", &key.1.logical_type)
+                .map_err(|error| located(SqlError::new(error.to_string())))?;
             order.push(SortKey {
-                column: before.add(typed(expr).map_err(located)?),
+                column: before.add(key),
                 descending: direction.descending,
                 nulls_first: direction.nulls_first,
             });
@@ -404,13 +413,14 @@ fn type_call(call: &Call, before: &mut Before, typed: &Typed<'_>) -> Result<(Ove
     if call.function == "COUNT" && !call.distinct && types.iter().all(|field| !field.nullable) {
         arguments.clear();
     }
+    let filter = call.window.filter.as_ref().map(typed).transpose()?;
     let result = column(&format!("{} OVER", call.function), field);
     let call = OverCall {
         call: Aggregate {
             function: call.function.to_owned(),
             arguments,
             distinct: call.distinct,
-            filter: None,
+            filter: filter.map(|condition| before.add(condition)),
             python: None,
         },
         offset: call.offset,

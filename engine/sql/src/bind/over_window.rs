@@ -25,6 +25,9 @@ pub(super) struct Window {
     pub partition: Vec<Expr>,
     pub order: Vec<(Expr, Direction)>,
     pub frame: Frame,
+    /// For LAG and LEAD with IGNORE NULLS: the condition of the rows that count. Such calls share an operator only with each other, which then
+    /// need not store the other rows.
+    pub filter: Option<Expr>,
 }
 
 /// How ORDER BY sorts by one expression.
@@ -135,6 +138,7 @@ pub(super) fn read_window(
         partition,
         order,
         frame,
+        filter: None,
     })
 }
 

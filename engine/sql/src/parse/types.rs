@@ -39,6 +39,7 @@ const NAMES: &[&str] = &[
     "MAP",
     "MULTISET",
     "ROW",
+    "VARIANT",
 ];
 
 /// Types of other databases, and Flink's for the same.
@@ -220,7 +221,8 @@ impl TypeReader<'_, '_> {
             "MULTISET" => LogicalType::Multiset(Box::new(self.element()?)),
             "MAP" => self.map()?,
             "ROW" => LogicalType::Row(self.row()?),
-            "RAW" | "VARIANT" | "BITMAP" | "DESCRIPTOR" => {
+            "VARIANT" => LogicalType::Variant,
+            "RAW" | "BITMAP" | "DESCRIPTOR" => {
                 let error = SqlError::unsupported(format!("the type {name}"));
                 return errors::refuse(error.at_location(token.span.start));
             }

@@ -52,7 +52,7 @@ pub(crate) fn result_type(
     );
     match (function, &argument.logical_type) {
         ("SUM" | "AVG", _) if !numeric => return refuse("a number"),
-        ("MIN" | "MAX", T::Row(_) | T::Array(_) | T::Map(..) | T::Multiset(_)) => {
+        ("MIN" | "MAX", T::Row(_) | T::Array(_) | T::Map(..) | T::Multiset(_) | T::Variant) => {
             return refuse("a comparable type");
         }
         _ => {}

@@ -20,13 +20,16 @@ const MARK: &str = "weir.guard";
 pub(crate) const MAX_GUARDS: usize = 16;
 const MAX_GUARD_NODES: usize = 256;
 /// Functions that fail on some values, besides casts and divisions.
-const FALLIBLE: [&str; 6] = [
+const FALLIBLE: [&str; 9] = [
     "ELEMENT",
     "LPAD",
     "MAP_FROM_ARRAYS",
+    "PARSE_JSON",
     "RAND_INTEGER",
     "REPEAT",
     "RPAD",
+    "__variant_element",
+    "__variant_field",
 ];
 
 /// Whether some row can make an expression fail.

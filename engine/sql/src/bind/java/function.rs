@@ -40,6 +40,12 @@ pub(in crate::bind) fn argument(
     schema: &DFSchema,
 ) -> Result<v1::JavaArgument> {
     let (value, mut field) = coerce(context, value.clone(), schema)?;
+    if field.logical_type.has_variant() {
+        return Err(
+            SqlError::refusing("a Java function cannot take an argument of type VARIANT")
+                .hint("convert it with JSON_STRING"),
+        );
+    }
     let is_null = matches!(&value, Expr::Literal(constant, _) if constant.is_null());
     // The plan makes every result nullable, which would rule out a primitive overload.
     if let Some((callee, _)) = as_call(&value)
