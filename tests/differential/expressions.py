@@ -33,6 +33,7 @@ TEMPLATES = {
         *("($i / NULLIF($i, 0))", "MOD($i, 3)", "CASE WHEN $i1 <> 0 THEN $i / $i1 ELSE $i END", "CASE WHEN $i1 = 0 THEN $i ELSE MOD($i, $i1) END"),
         *("CHAR_LENGTH($s)", "POSITION($s IN $s)", "ASCII($s)", "TRY_CAST($s AS INT)", "CAST($f AS INT)", "CAST($d AS INT)", "CAST($b AS INT)"),
         *("CAST(EXTRACT(DAY FROM $t) AS INT)", "CAST(DAYOFWEEK($t) AS INT)", "TIMESTAMPDIFF(HOUR, $t, $t)", "ROUND($i, -1)", "IF($b, $i, $i)"),
+        "JSON_VALUE(PARSE_JSON(JSON_ARRAY($i, $i))[2], '$' RETURNING INT)",
         *("ARRAY[$i, $i][2]", "CARDINALITY(ARRAY_DISTINCT(ARRAY[$i, $i, $i]))"),
     ],
     DOUBLE: [
@@ -45,12 +46,15 @@ TEMPLATES = {
         *("SUBSTRING($s FROM $i)", "SUBSTRING($s, $i, 2)", "LEFT($s, $i)", "RIGHT($s, $i)", "LPAD($s, MOD($i, 6), 'xy')", "RPAD($s, 3, $s)"),
         *("REPLACE($s, 'a', $s)", "REGEXP_REPLACE($s, '[ab]+', '_')", "REGEXP_EXTRACT($s, '([0-9]+)', 1)", "SPLIT_INDEX($s, ' ', 1)"),
         *("CAST($i AS STRING)", "CAST($d AS STRING)", "CAST($b AS STRING)", "CAST($t AS STRING)", "DATE_FORMAT($t, 'yyyy-MM-dd HH')", "REPEAT($s, 2)"),
+        *("JSON_STRING(TRY_PARSE_JSON($s))", "JSON_STRING(PARSE_JSON(JSON_ARRAY($s, $d, $b))[$i])"),
+        "JSON_STRING(PARSE_JSON(JSON_OBJECT('b' VALUE $d, 'a' VALUE $s ABSENT ON NULL))['a'])",
     ],
     BOOLEAN: [
         *("($b AND $b)", "($b OR $b)", "(NOT $b)") * 2,
         *("($i @ $i)", "($i @ $i)", "($s @ $s)", "($f @ $f)", "($d @ $d)", "($i @ $d)", "($i @ $f)", "($t @ $t)", "($b = $b)"),
         *("($i IS NULL)", "($s IS NOT NULL)", "($b IS TRUE)", "($b IS NOT FALSE)", "($i IS DISTINCT FROM $i)", "($s IS NOT DISTINCT FROM $s)"),
         *("($i BETWEEN $i AND $i)", "($i NOT BETWEEN #i AND #i)", "($i IN (#i, #i, #i))", "($i NOT IN ($i, $i))", "($s IN (#s, #s))"),
+        *("(TRY_PARSE_JSON($s) IS NULL)", "(TRY_PARSE_JSON($s) = TRY_PARSE_JSON($s))"),
         *("($s LIKE 'a%')", "($s NOT LIKE '%b_')", "($s SIMILAR TO '(a|b)+')", "REGEXP($s, '^[0-9]')", "IS_DIGIT($s)"),
         *("($i1 <> 0 AND $i / $i1 @ $i)", "($i1 = 0 OR MOD($i, $i1) @ $i)", "(REGEXP($s1, '^[0-9]{1,4}\\z') AND CAST($s1 AS INT) @ $i)"),
     ],

@@ -64,6 +64,7 @@ impl NullColumns {
                 .values(rows)
                 .filter(|values| values.null_count() < values.len());
             match values.map(|values| values.data_type()) {
+                Some(data_type) if weir_dataflow::variant::is_variant(data_type) => {}
                 Some(DataType::Struct(fields)) => unchecked.extend(column.children(fields)),
                 Some(DataType::List(element)) => {
                     let elements = column.children(&Fields::from(vec![element.clone()]));

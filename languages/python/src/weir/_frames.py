@@ -99,6 +99,8 @@ def _sql_type(type_: pa.DataType) -> tuple[str, pa.DataType]:
         return "INTERVAL DAY TO SECOND(3)", pa.duration("ms")
     if types.is_fixed_size_binary(type_):
         return "BYTES", pa.binary()
+    if getattr(type_, "extension_name", None) == "arrow.json":
+        return "VARIANT", pa.string()
     if isinstance(type_, pa.BaseExtensionType) or type_ not in _TYPES:
         raise TypeError(f"{type_} has no SQL type")
     return _TYPES[type_]

@@ -11,7 +11,7 @@ from .errors import FunctionError
 YEAR_MONTH = "INTERVAL YEAR TO MONTH"
 DAY_TIME = "INTERVAL DAY TO SECOND"
 
-_PLAIN = {"BOOLEAN", "TINYINT", "SMALLINT", "INT", "BIGINT", "FLOAT", "DOUBLE", "STRING", "BYTES", "DATE", "NULL"}
+_PLAIN = {"BOOLEAN", "TINYINT", "SMALLINT", "INT", "BIGINT", "FLOAT", "DOUBLE", "STRING", "BYTES", "DATE", "VARIANT", "NULL"}
 _ALIASES = {"INTEGER": "INT", "DEC": "DECIMAL", "NUMERIC": "DECIMAL", "REAL": "FLOAT"}
 _UNSIZED = {"VARCHAR": "STRING", "VARBINARY": "BYTES"}
 _MAX_LENGTH = 2**31 - 1
@@ -210,6 +210,7 @@ _ARROW_NAMES = {
     **dict.fromkeys(["string", "large_string", "string_view"], "STRING"),
     **dict.fromkeys(["binary", "large_binary", "binary_view"], "BYTES"),
     **dict.fromkeys(["date32[day]", "date64[ms]"], "DATE"),
+    "extension<arrow.json>": "VARIANT",
 }
 _ARROW_PRECISIONS = {"s": 0, "ms": 3, "us": 6, "ns": 9}
 

@@ -266,7 +266,7 @@ def _single_column(result: Any, row: sql_types.SqlType) -> Any:
     if isinstance(result, tuple) or is_flink_row(result):
         is_row = len(result) == 1 or column not in ("ROW", "ARRAY")
     elif isinstance(result, Mapping):
-        is_row = column not in ("MAP", "MULTISET", "ROW")
+        is_row = column not in ("MAP", "MULTISET", "ROW", "VARIANT")
     else:
-        is_row = (isinstance(result, list) and column not in ("ROW", "ARRAY")) or (dataclasses.is_dataclass(result) and column != "ROW")
+        is_row = (isinstance(result, list) and column not in ("ROW", "ARRAY", "VARIANT")) or (dataclasses.is_dataclass(result) and column != "ROW")
     return result if is_row else (result,)

@@ -26,6 +26,7 @@ _PLAIN = {
     "DOUBLE": pa.float64(),
     "DATE": pa.date32(),
     "TIME": pa.time32("ms"),
+    "VARIANT": pa.string(),
     YEAR_MONTH: pa.int32(),
     DAY_TIME: pa.duration("ms"),
     **dict.fromkeys(STRINGS, pa.string()),
@@ -39,7 +40,7 @@ class InvalidResult(Exception):
 
 
 def arrow_type(sql: SqlType) -> pa.DataType:
-    """As in `engine/dataflow/src/types.rs`, except that a year-month interval is its number of months."""
+    """As in `engine/dataflow/src/types.rs`, except that a year-month interval is its number of months, and a VARIANT its JSON text."""
     if sql.name in _PLAIN:
         return _PLAIN[sql.name]
     if sql.name == "DECIMAL":

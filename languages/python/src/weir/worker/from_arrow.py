@@ -9,6 +9,7 @@ import pyarrow.compute as pc
 
 from ..functions.sql_types import DAY_TIME, SqlType
 from .columns import BINARIES, FLOATS, INTEGERS, MAPS, STRINGS, TIMESTAMPS, InvalidResult, around_nulls, arrow_type, elements, entry_types, stored_digits
+from .variants import check_json
 
 _kinds = pa.types
 _ACCEPTED: dict[str, tuple[Callable[[Any], bool], ...]] = {
@@ -17,7 +18,7 @@ _ACCEPTED: dict[str, tuple[Callable[[Any], bool], ...]] = {
     **dict.fromkeys(INTEGERS, (_kinds.is_integer,)),
     **dict.fromkeys(FLOATS, (_kinds.is_floating, _kinds.is_integer)),
     "DECIMAL": (_kinds.is_decimal, _kinds.is_integer),
-    **dict.fromkeys(STRINGS, (_kinds.is_string, _kinds.is_large_string, _kinds.is_string_view)),
+    **dict.fromkeys([*STRINGS, "VARIANT"], (_kinds.is_string, _kinds.is_large_string, _kinds.is_string_view)),
     **dict.fromkeys(BINARIES, (_kinds.is_binary, _kinds.is_large_binary, _kinds.is_binary_view, _kinds.is_fixed_size_binary)),
     "DATE": (_kinds.is_date,),
     "TIME": (_kinds.is_time,),
@@ -48,6 +49,8 @@ def as_column(result: Any) -> pa.Array:
 def from_arrow(column: pa.Array, sql: SqlType) -> pa.Array:
     if _kinds.is_dictionary(column.type):
         column = column.dictionary_decode()
+    if sql.name == "VARIANT" and isinstance(column, pa.ExtensionArray):
+        column = column.storage
     if column.null_count == len(column):
         return check_nulls(pa.nulls(len(column), arrow_type(sql)), sql)
     if not any(accepts(column.type) for accepts in _ACCEPTED[sql.name]):
@@ -89,6 +92,9 @@ def _cast(column: pa.Array, sql: SqlType) -> pa.Array:
     result = column if column.type == target else column.cast(target, safe=True)
     if sql.name == "DECIMAL":
         result.validate(full=True)
+    elif sql.name == "VARIANT":
+        for text in result.drop_null().to_pylist():
+            check_json(text)
     elif sql.name == "FLOAT" and _kinds.is_float64(column.type):
         _reject(column, pc.and_(pc.is_inf(result), pc.is_finite(column)), f"is out of range for {sql}")
     elif sql.size is not None and sql.name in STRINGS + BINARIES:

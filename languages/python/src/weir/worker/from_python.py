@@ -16,6 +16,7 @@ from ..functions.sql_types import DAY_TIME, SqlType
 from .columns import BINARIES, FLOATS, INTEGERS, STRINGS, TIMESTAMPS, InvalidResult, arrow_type, entry_types, scatter, stored_digits
 from .from_arrow import check_nulls, field_order, from_arrow, misfit
 from .to_python import EPOCHS
+from .variants import to_json
 
 # The accepted classes, and their subclasses that are not.
 _CLASSES: dict[str, tuple[Any, Any]] = {
@@ -41,6 +42,8 @@ def from_python(values: Sequence[Any], sql: SqlType) -> pa.Array:
     classes = set(map(type, values))
     if classes <= {_NONE}:
         return check_nulls(pa.nulls(len(values), arrow_type(sql)), sql)
+    if sql.name == "VARIANT":
+        return check_nulls(pa.array([None if value is None else to_json(value) for value in values], pa.string()), sql)
     if sql.children:
         if _NONE not in classes:
             return _nested(values, classes, sql)

@@ -54,7 +54,7 @@ def from_series(result: Any, sql: SqlType) -> pa.Array:
         return from_python(result, sql)
     if not isinstance(result, (pd.Series, pd.Index, pd.api.extensions.ExtensionArray, np.ndarray)) or result.ndim != 1:
         return from_arrow(as_column(result), sql)
-    if result.dtype == object:
+    if result.dtype == object or sql.name == "VARIANT":
         return from_python([None if missing else value for value, missing in zip(result.tolist(), pd.isna(result).tolist(), strict=True)], sql)
     column = as_column(pa.array(result, from_pandas=True))
     if sql.name in INTEGERS and pa.types.is_floating(column.type):

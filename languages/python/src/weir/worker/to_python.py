@@ -12,6 +12,7 @@ import pyarrow as pa
 from ..functions.sql_types import DAY_TIME, SqlType
 from ..functions.values import NanoDatetime, Row, row_class
 from .columns import BINARIES, FLOATS, INTEGERS, MAPS, STRINGS, TIMESTAMPS, elements, entry_types, numbers, stored_digits
+from .variants import from_json
 
 EPOCHS = {"TIMESTAMP": datetime(1970, 1, 1), "TIMESTAMP_LTZ": datetime(1970, 1, 1, tzinfo=timezone.utc)}
 _HAS_NUMPY = find_spec("numpy") is not None
@@ -33,6 +34,8 @@ def _dense(column: pa.Array, sql: SqlType) -> list[Any]:
         return numbers(column)
     if _HAS_NUMPY and (name in STRINGS or name in BINARIES):
         return cast(list[Any], column.to_numpy(zero_copy_only=False).tolist())
+    if name == "VARIANT":
+        return list(map(from_json, column.to_pylist()))
     if name in TIMESTAMPS:
         return _timestamps(numbers(column), sql)
     if name == "BOOLEAN":
@@ -70,7 +73,7 @@ def _maps(column: pa.Array, sql: SqlType) -> list[Any]:
     offsets, entries = elements(column)
     key_type, value_type = entry_types(sql)
     keys, values = map(to_python, entries.flatten(), (key_type, value_type))
-    if key_type.children:
+    if key_type.children or key_type.name == "VARIANT":
         keys = list(map(_hashable, keys))
     pairs = list(zip(keys, values, strict=True))
     maps = [dict(pairs[start:end]) for start, end in pairwise(numbers(offsets))]
