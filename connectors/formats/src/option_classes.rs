@@ -25,6 +25,7 @@ pub(crate) const OPTION_CLASSES: &[OptionClass] = &[
         Rule::Unproved,
         &[
             "allow-comments=false",
+            "allow-non-numeric-numbers=false",
             "database.include",
             "ignore-first-line=false",
             "lossless=false",

@@ -2,7 +2,8 @@
 
 use std::mem::discriminant;
 
-use weir_connectors_formats::json::{Json, JsonRows};
+use weir_connectors_formats::json::{Json, JsonRows, NON_NUMERIC_NUMBERS};
+use weir_connectors_formats::scalar::fits_double;
 use weir_dataflow::types::LogicalType;
 use weir_dataflow::{Error, Result};
 
@@ -94,6 +95,9 @@ pub fn infer(table: &mut Table, texts: &[Text], parsed: &[JsonRows<'_>]) -> Resu
     }
     let rows = unwrap_changes(table, parsed.iter().flat_map(|json| &json.rows).collect());
     let prefix = table.propose_format("json");
+    if parsed.iter().any(|json| json.has_non_numeric_numbers) {
+        table.propose(&format!("{prefix}allow-non-numeric-numbers"), "true");
+    }
     let malformed: usize = parsed.iter().map(|json| json.malformed_at.len()).sum();
     if malformed > 0 {
         table.tolerate(
@@ -193,7 +197,7 @@ fn type_of<'a>(
     let texts: Vec<&str> = values.iter().copied().filter_map(text_of).collect();
     match values.first() {
         None | Some(Json::Null | Json::Text(_)) => scalars.strings(path, &texts),
-        Some(Json::Number(_)) => scalars.numbers(path, &texts),
+        Some(Json::Number(_)) => number_type(scalars, path, texts),
         Some(Json::Boolean) => LogicalType::Boolean,
         Some(Json::Deep) => {
             scalars.string_because(path, "it is nested too deeply; read it with JSON_VALUE")
@@ -210,6 +214,24 @@ fn type_of<'a>(
             )))
         }
         Some(Json::Object(_)) => object_type(scalars, path, fields_of(&values)),
+    }
+}
+
+fn number_type(scalars: &mut Scalars<'_>, path: &str, mut texts: Vec<&str>) -> LogicalType {
+    let count = texts.len();
+    texts.retain(|text| !NON_NUMERIC_NUMBERS.contains(text));
+    if texts.len() == count {
+        scalars.numbers(path, &texts)
+    } else if texts.into_iter().all(fits_double) {
+        scalars.table.note(format!(
+            "{path} has NaN or infinite values, which carry over into sums and averages."
+        ));
+        LogicalType::Double
+    } else {
+        scalars.string_because(
+            path,
+            "it has NaN or infinite values, and too many digits for DOUBLE",
+        )
     }
 }
 

@@ -59,6 +59,15 @@ fn check(content: impl AsRef<[u8]>, parts: &[&str]) {
 }
 
 #[test]
+fn json_with_nan_keeps_its_records() {
+    let records = "{\"id\": 1, \"a\": NaN, \"b\": [-Infinity]}\n{\"id\": 2, \"a\": 3, \"b\": []}\n";
+    let statement = of_files(&[("data", records)], &[]).unwrap();
+    let option = "'json.allow-non-numeric-numbers' = 'true'";
+    assert_has(&statement, &[" DOUBLE,", "ARRAY<DOUBLE>", option]);
+    assert!(!statement.contains("ignore-parse-errors"), "{statement}");
+}
+
+#[test]
 fn json_types_preserve_every_value() {
     for (first, second, expected) in [
         ("1", "null", "BIGINT"),

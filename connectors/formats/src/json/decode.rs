@@ -32,6 +32,7 @@ struct Reader {
     prefix: String,
     ignore_errors: bool,
     fail_on_missing: bool,
+    allows_non_numeric: bool,
     has_decimals: bool,
     scratch: String,
     nulled: NulledFields,
@@ -74,6 +75,7 @@ impl JsonDecoder {
                 prefix: options.prefix.clone(),
                 ignore_errors: options.ignore_parse_errors,
                 fail_on_missing: options.fail_on_missing_field,
+                allows_non_numeric: options.allow_non_numeric_numbers,
                 has_decimals,
                 scratch: String::new(),
                 nulled: NulledFields::default(),
@@ -87,6 +89,7 @@ impl JsonDecoder {
     fn read_record(&mut self, text: &str) -> std::result::Result<(), (String, Extent)> {
         let mut parser = Parser::new(text, self.reader.has_decimals);
         parser.keeps_numbers = self.reader.rules.lossless;
+        parser.allows_non_numeric = self.reader.allows_non_numeric;
         while let Some(first) = parser.next_value() {
             let before = self.root.len();
             let nulled = self.reader.nulled.fields.len();

@@ -19,4 +19,5 @@ pub use decode::{JsonDecoder, Origins};
 pub use encode::JsonEncoder;
 pub use encode::{columns_of, write_row};
 pub use options::JsonOptions;
+pub use parser::NON_NUMERIC_NUMBERS;
 pub use tree::{Json, JsonRows};

@@ -24,6 +24,7 @@ pub struct JsonOptions {
     pub fail_on_missing_field: bool,
     pub timestamps: TimestampStandard,
     pub lossless: bool,
+    pub allow_non_numeric_numbers: bool,
     pub null_key: NullKey,
     pub plain_decimals: bool,
     pub ignore_null_fields: bool,
@@ -70,6 +71,7 @@ impl JsonOptions {
             fail_on_missing_field: false,
             timestamps: TimestampStandard::read(options, prefix)?.unwrap_or_default(),
             lossless: flag("lossless")?,
+            allow_non_numeric_numbers: flag("allow-non-numeric-numbers")?,
             null_key: match mode {
                 Some("DROP") => NullKey::Drop,
                 Some("LITERAL") => NullKey::Literal(literal.to_owned()),

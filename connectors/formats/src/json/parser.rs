@@ -8,6 +8,9 @@ use crate::print;
 /// Deeper nesting is refused, as Jackson does.
 const MAX_DEPTH: usize = 1000;
 
+/// Not JSON, but Python writes them for floats.
+pub const NON_NUMERIC_NUMBERS: [&str; 3] = ["NaN", "Infinity", "-Infinity"];
+
 /// Why a record can't be read.
 #[derive(Debug)]
 pub(super) struct Fault {
@@ -39,6 +42,9 @@ pub(super) struct Parser<'a> {
     has_decimals: bool,
     /// Whether compacted text keeps its numbers as written.
     pub(super) keeps_numbers: bool,
+    /// Whether [`NON_NUMERIC_NUMBERS`] are accepted, and whether one has been read.
+    pub(super) allows_non_numeric: bool,
+    pub(super) has_non_numeric: bool,
 }
 
 /// A text: a part of the record, or in the scratch buffer because it had escapes.
@@ -125,6 +131,8 @@ impl<'a> Parser<'a> {
             at: 0,
             has_decimals,
             keeps_numbers: false,
+            allows_non_numeric: false,
+            has_non_numeric: false,
         }
     }
 
@@ -233,7 +241,9 @@ impl<'a> Parser<'a> {
         let mut is_float = false;
         self.at += usize::from(bytes.get(self.at) == Some(&b'-'));
         let first = self.at;
-        self.digits()?;
+        if let Err(fault) = self.digits() {
+            return self.non_numeric_number(start, fault);
+        }
         if bytes[first] == b'0' && self.at > first + 1 {
             return self.broken("a number has leading zeros");
         }
@@ -249,6 +259,23 @@ impl<'a> Parser<'a> {
             self.digits()?;
         }
         Ok((&self.text[start..self.at], is_float))
+    }
+
+    /// For a value at `start` that has no digits. `fault` is the error if it is none of [`NON_NUMERIC_NUMBERS`].
+    #[cold]
+    #[inline(never)]
+    fn non_numeric_number(&mut self, start: usize, fault: Box<Fault>) -> Parsed<(&'a str, bool)> {
+        let is_next = |word: &&str| self.bytes()[start..].starts_with(word.as_bytes());
+        let word = NON_NUMERIC_NUMBERS.into_iter().find(is_next).ok_or(fault)?;
+        self.at = start;
+        if !self.allows_non_numeric {
+            return self.broken(&format!(
+                "{word} is not valid JSON; to read it, set the format's option 'allow-non-numeric-numbers'"
+            ));
+        }
+        self.at += word.len();
+        self.has_non_numeric = true;
+        Ok((word, true))
     }
 
     #[inline]

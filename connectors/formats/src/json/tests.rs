@@ -41,6 +41,27 @@ fn rows(decoded: Decoded) -> Vec<String> {
     format_rows(&Batch::inserts(decoded.columns)).unwrap()
 }
 
+#[test]
+fn non_numeric_numbers_need_an_option() {
+    let allowed = [
+        ("json.allow-non-numeric-numbers", "true"),
+        ("json.lossless", "true"),
+    ];
+    let records = [
+        r#"{"a": NaN}"#,
+        r#"{"unread": [Infinity, {"b": NaN}], "a": -Infinity}"#,
+        r#"{"a":Infinity}"#,
+    ];
+    let decode = |logical, pairs: &[_]| try_decode(&one(logical), pairs, &records).map(rows);
+    let doubles = decode(LogicalType::Double, &allowed).unwrap();
+    assert_eq!(doubles, ["+I NaN", "+I -inf", "+I inf"]);
+    let error = decode(LogicalType::Double, &[]).unwrap_err().reason;
+    assert!(error.contains("'allow-non-numeric-numbers'"), "{error}");
+    for exact in [LogicalType::BigInt, LogicalType::Decimal(10, 2)] {
+        assert!(decode(exact, &allowed).is_err());
+    }
+}
+
 /// The value of `{"a": VALUE}` as Arrow shows it, or the error.
 fn value(logical: &LogicalType, value: &str) -> Result<String, String> {
     let record = format!("{{\"a\":{value}}}");

@@ -36,6 +36,8 @@ pub struct JsonRows<'a> {
     pub rows: Vec<Json<'a>>,
     /// The position of each error. Reading resumes at the next line that starts with an object.
     pub malformed_at: Vec<usize>,
+    /// Whether the rows need the option `allow-non-numeric-numbers`.
+    pub has_non_numeric_numbers: bool,
 }
 
 impl<'a> JsonRows<'a> {
@@ -45,7 +47,9 @@ impl<'a> JsonRows<'a> {
         let mut parser = Parser::new(text, false);
         while parser.next_value().is_some() {
             let (start, before) = (base + parser.position(), read.rows.len());
+            parser.allows_non_numeric = true;
             let Err(fault) = read.record(&mut parser) else {
+                read.has_non_numeric_numbers |= parser.has_non_numeric;
                 continue;
             };
             let position = base + fault.position;
