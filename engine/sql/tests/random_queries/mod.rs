@@ -6,6 +6,7 @@
 
 mod backfill_plans;
 mod backfills;
+mod call_verdicts;
 mod declared;
 mod edit;
 mod edits;
