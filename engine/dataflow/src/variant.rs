@@ -147,6 +147,20 @@ mod tests {
     }
 
     #[test]
+    fn the_encoding_in_state_does_not_change() {
+        let texts = StringArray::from(vec![Some("[1]"), None]);
+        let column = from_canonical(Arc::new(texts)).unwrap();
+        let (offsets, bytes) = crate::nested::encode(&column).unwrap();
+        assert_eq!(
+            (&offsets[..], &bytes[..]),
+            (&[0, 5, 5][..], &b"\x01\x03[1]"[..])
+        );
+        let stored = Field::new("json", DataType::Utf8, true)
+            .with_metadata([("weir.type".to_owned(), "VARIANT".to_owned())].into());
+        assert!(is_variant(&DataType::Struct(vec![stored].into())));
+    }
+
+    #[test]
     fn nested_values_convert_from_and_to_text() {
         let lists = |texts: [Option<&str>; 3]| -> ArrayRef {
             let item = Arc::new(Field::new_list_field(DataType::Utf8, true));

@@ -129,7 +129,8 @@ impl Derive {
             LogicalType::Row(fields) => self.record(name, fields)?,
             LogicalType::Time(_)
             | LogicalType::IntervalYearMonth
-            | LogicalType::IntervalDayTime => {
+            | LogicalType::IntervalDayTime
+            | LogicalType::Variant => {
                 return Err(Refused::of(format!("Avro has no type for {of}")));
             }
         })
