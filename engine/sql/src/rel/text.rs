@@ -7,6 +7,7 @@ use datafusion_common::ScalarValue;
 use datafusion_expr::{BinaryExpr, Expr, Operator};
 use weir_dataflow::agg::LAST_ROW;
 use weir_dataflow::types::LogicalField;
+use weir_dataflow::variant::is_variant;
 use weir_expr::coerce::is_annotation;
 
 use super::expr::FIELD_ACCESS;
@@ -168,6 +169,9 @@ impl Printer<'_> {
             }
             return text;
         }
+        if let ("__variant_field" | "__variant_element", [value, index]) = (function, arguments) {
+            return format!("{}[{}]", self.operand(value), self.print(index));
+        }
         if let (
             "__cast" | "__try_cast" | "__legacy_cast",
             [value, _, Expr::Literal(ScalarValue::Utf8(Some(to)), _), ..],
@@ -228,6 +232,13 @@ fn literal(value: &ScalarValue) -> String {
         | ScalarValue::TimestampMicrosecond(Some(_), _)
         | ScalarValue::TimestampNanosecond(Some(_), _) => {
             format!("TIMESTAMP '{}'", shown(value).replace('T', " "))
+        }
+        ScalarValue::Struct(row) if !value.is_null() && is_variant(&value.data_type()) => {
+            let json = ScalarValue::try_from_array(row.column(0), 0);
+            format!(
+                "PARSE_JSON({})",
+                literal(&json.unwrap_or(ScalarValue::Null))
+            )
         }
         ScalarValue::Date32(Some(_)) => format!("DATE '{}'", shown(value)),
         other => other.to_string(),
