@@ -1,5 +1,5 @@
-# Values for production; see docs/deployment/kubernetes.md. Create the two secrets, and pass a second
-# file with your image, storage and clients:
+# Values for production; see docs/guides/production-on-kubernetes.md. Create the two secrets, and pass
+# a second file with your image, storage and clients:
 #   helm install weir deploy/helm/weir -f deploy/helm/weir/values-production.yaml -f values.yaml
 
 auth:

@@ -196,7 +196,7 @@ provisioner:
     annotations: {}
 
 # Task managers with their own identity, one set for each team. A name is a DNS label of at most
-# 24 characters. "Profiles" in docs/deployment/kubernetes.md lists all values.
+# 24 characters. "Values of a profile" in docs/reference/kubernetes.md lists all values.
 #   shop:
 #     serviceAccount: {roleArn: "arn:aws:iam::123456789012:role/shop"}
 #     tokenSecret: shop-token
