@@ -16,6 +16,7 @@ use weir_dataflow::{Error, Result};
 use super::super::avro::{AvroDecoder, AvroOptions, encodable, file_schema};
 use super::blocks::Blocks;
 use super::{FileRows, Rows, failed, until_error};
+use crate::conform::Misfit;
 
 /// The options `avro.*` as far as they are about files.
 #[derive(Debug, Clone)]
