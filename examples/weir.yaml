@@ -1,8 +1,8 @@
 # A cluster on one host. Every process and client command uses this file:
 #
-#   weir jobmanager --config weir.yaml
-#   weir taskmanager --config weir.yaml     # start as many as you need
-#   weir list --config weir.yaml
+#   weir cluster jobmanager --config weir.yaml
+#   weir cluster taskmanager --config weir.yaml     # start as many as you need
+#   weir job list --config weir.yaml
 #
 # Relative paths start in the working directory of the process.
 # All keys are described in docs/reference/configuration.md.

@@ -48,7 +48,7 @@ fn main() -> ExitCode {
 fn report(result: anyhow::Result<()>) -> u8 {
     match result {
         Ok(()) => 0,
-        // `weir list | head`: who reads has what it wants.
+        // `weir job list | head`: who reads has what it wants.
         Err(error) if is_broken_pipe(&error) => BROKEN_PIPE,
         Err(error) => {
             errors::print(&error);

@@ -19,32 +19,32 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "A job has failed{{ with $labels.job_name }}: {{ . }}{{ end }}"
-          description: "The job will not be restarted. Find it with `weir list`, and the cause with `weir status JOB`."
+          description: "The job will not be restarted. Find it with `weir job list`, and the cause with `weir job status JOB`."
       - alert: WeirJobRestarts
         expr: increase(weir_job_restarts_total[15m]) > 3
         labels: {severity: warning}
         annotations:
           summary: "Job {{ $labels.job }} keeps restarting"
-          description: "{{ $value | humanize }} restarts in 15 minutes. `weir status JOB` shows the last failure."
+          description: "{{ $value | humanize }} restarts in 15 minutes. `weir job status JOB` shows the last failure."
       - alert: WeirJobNotRunning
         expr: max by (job) (weir_job_running) == 0
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "Job {{ $labels.job }} is not running"
-          description: "The job has been starting or restarting for 10 minutes. `weir status JOB` shows whether it waits for slots."
+          description: "The job has been starting or restarting for 10 minutes. `weir job status JOB` shows whether it waits for slots."
       - alert: WeirCheckpointsFail
         expr: increase(weir_checkpoints_failed_total[15m]) > 2
         labels: {severity: warning}
         annotations:
           summary: "Checkpoints of job {{ $labels.job }} are failing"
-          description: "Exactly-once sinks commit only when a checkpoint completes, and a restart would use an old checkpoint. `weir status JOB` shows the cause."
+          description: "Exactly-once sinks commit only when a checkpoint completes, and a restart would use an old checkpoint. `weir job status JOB` shows the cause."
       - alert: WeirCheckpointOverdue
         expr: max by (job) (weir_checkpoint_age_seconds > 2 * weir_checkpoint_interval_seconds + 120)
         labels: {severity: warning}
         annotations:
           summary: "Job {{ $labels.job }} has not completed a checkpoint for {{ $value | humanizeDuration }}"
-          description: "Exactly-once sinks commit nothing meanwhile. `weir status JOB` shows what the checkpoint waits for."
+          description: "Exactly-once sinks commit nothing meanwhile. `weir job status JOB` shows what the checkpoint waits for."
       - alert: WeirWatermarkStalled
         expr: max by (job, table, split) (weir_watermark_stalled_seconds) > 300
         labels: {severity: warning}
@@ -57,7 +57,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.vertex }} of job {{ $labels.job }} is backpressured"
-          description: "The vertex is backpressured more than 90% of the time. `weir status JOB` names the bottleneck."
+          description: "The vertex is backpressured more than 90% of the time. `weir job status JOB` names the bottleneck."
       - alert: WeirExternalSystemSlow
         expr: max by (job, operator) (rate(weir_external_wait_seconds_total[5m])) > 0.9
         for: 15m

@@ -46,7 +46,7 @@ impl Api {
         self.call(|client| async move { client.jobs().get_job(request).await })
     }
 
-    /// What `weir status JOB --format json` prints.
+    /// What `weir job status JOB --format json` prints.
     pub fn job_status(&self, job_id: &str) -> anyhow::Result<Value> {
         Ok(weir_status::job::status(&self.job(job_id)?))
     }

@@ -297,7 +297,7 @@ impl Cluster {
         })
     }
 
-    /// What `weir jobmanager list` says: role by id.
+    /// What `weir cluster jobmanager list` says: role by id.
     pub fn job_manager_roles(&self) -> anyhow::Result<BTreeMap<u64, String>> {
         self.job_managers_by(&self.addresses.join(","), "role")
     }
@@ -317,7 +317,7 @@ impl Cluster {
         states.is_ok_and(|of| of.get(&(index as u64 + 1)).is_some_and(|is| is == state))
     }
 
-    /// One column of `weir jobmanager list`, asked at these addresses, by id.
+    /// One column of `weir cluster jobmanager list`, asked at these addresses, by id.
     fn job_managers_by(
         &self,
         addresses: &str,
@@ -396,7 +396,7 @@ impl Cluster {
         run(self.command(name).args(arguments), COMMAND_TIMEOUT)
     }
 
-    /// `weir rescale`; an error also if that takes a restart.
+    /// `weir job rescale`; an error also if that takes a restart.
     pub fn rescale(&self, job: &str, arguments: &[&str]) -> anyhow::Result<()> {
         let output = self.try_call("rescale", &[&[job], arguments].concat())?;
         let said = String::from_utf8_lossy(&output.stderr);
@@ -416,7 +416,7 @@ impl Cluster {
         self.call("run", &[&[path.as_str()], arguments].concat())
     }
 
-    /// What `weir status JOB --format json` prints.
+    /// What `weir job status JOB --format json` prints.
     pub fn status(&self, job: &str) -> anyhow::Result<Value> {
         self.api()?.job_status(job)
     }

@@ -56,7 +56,7 @@ pub fn weir() -> Command {
     command
 }
 
-/// `weir run --local --wait PROGRAM --flink LINE`
+/// `weir job run --local --wait PROGRAM --flink LINE`
 pub fn local(program: &Path, line: &str) -> Command {
     library(line);
     let mut command = weir();

@@ -1,4 +1,4 @@
-//! What `weir app` says about a backfill, and `weir app cancel`.
+//! What `weir app` says about a backfill, and `weir app cancel-backfill`.
 
 use std::io::{Write, stdout};
 

@@ -160,11 +160,11 @@ async fn plan_preview(
     ensure!(
         !application.is_program(),
         "{path}: tests and previews of Flink programs are not supported, because their tables \
-         cannot be replaced; use `weir run --local`"
+         cannot be replaced; use `weir job run --local`"
     );
     if let Some(Hosted { warning, .. }) = application.hosted(config, None).await? {
         bail!(
-            "{path}: tests and previews are not supported, because {warning}; use `weir run --local`"
+            "{path}: tests and previews are not supported, because {warning}; use `weir job run --local`"
         );
     }
     let planned = application

@@ -1,4 +1,4 @@
-//! `weir recover`.
+//! `weir cluster recover`.
 
 use std::io::{Write, stdout};
 

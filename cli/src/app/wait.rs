@@ -180,7 +180,7 @@ fn interruption(name: &str, operation: &v1::ApplicationOperation) -> anyhow::Err
     if operation.backfill {
         anyhow!(Interrupted("interrupted")).context(format!(
             "interrupted; the backfill continues: `weir app status {name}` shows its progress, \
-             and `weir app cancel {name}` cancels it"
+             and `weir app cancel-backfill {name}` cancels it"
         ))
     } else {
         anyhow!(Interrupted(

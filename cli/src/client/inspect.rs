@@ -1,4 +1,4 @@
-//! `weir sample` and `weir stacks`, for jobs and applications. Doc comments on arguments are the `--help` texts.
+//! `weir job sample` and `weir job stacks`, for jobs and applications. Doc comments on arguments are the `--help` texts.
 
 use std::io::{Write, stdout};
 use std::time::Duration;

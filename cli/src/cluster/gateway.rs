@@ -1,4 +1,4 @@
-//! The HTTP gateway of `weir jobmanager` and `weir serve`.
+//! The HTTP gateway of `weir cluster jobmanager` and `weir serve`.
 
 use std::net::{Ipv4Addr, SocketAddr};
 

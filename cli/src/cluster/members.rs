@@ -1,4 +1,4 @@
-//! Cluster membership: `weir jobmanager add | remove | list` and `weir taskmanager list`.
+//! Cluster membership: `weir cluster jobmanager add | remove | list` and `weir cluster taskmanager list`.
 
 use std::io::{Write, stdout};
 

@@ -1,4 +1,4 @@
-//! `weir operator`: runs the Kubernetes operator until SIGTERM or Ctrl-C.
+//! `weir cluster operator`: runs the Kubernetes operator until SIGTERM or Ctrl-C.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! `weir plan --diff`: what becomes of the state in a savepoint if an edited script starts from it. Nothing is started or stopped.
+//! `weir job plan --diff`: what becomes of the state in a savepoint if an edited script starts from it. Nothing is started or stopped.
 
 use std::io::{Write, stdout};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! `weir run`: submits a SQL script, or passes a Flink program on.
+//! `weir job run`: submits a SQL script, or passes a Flink program on.
 
 use std::io::{Write, stdout};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! `weir status`: one job in detail.
+//! `weir job status`: one job in detail.
 
 mod findings;
 mod tables;

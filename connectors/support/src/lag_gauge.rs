@@ -1,4 +1,4 @@
-//! A source's lag, which an I/O thread sets and both Prometheus and `weir status` read.
+//! A source's lag, which an I/O thread sets and both Prometheus and `weir job status` read.
 
 use std::sync::Arc;
 

@@ -43,7 +43,7 @@ config: {}
 
 jobmanager:
   # Number of job managers: 1, 3 (tolerates one failure) or 5 (tolerates two). Changing it later
-  # also requires `weir jobmanager add` or `remove`; see docs/deployment/kubernetes.md.
+  # also requires `weir cluster jobmanager add` or `remove`; see docs/deployment/kubernetes.md.
   replicas: 3
   # gRPC port of job managers.
   port: 6123

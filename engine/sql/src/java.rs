@@ -11,7 +11,7 @@ use crate::error::SqlError;
 use crate::python::{Language, functions_in};
 
 pub(crate) const HOSTED: &str = "a script that names all of its jars can run on Flink's planner instead, with \
-    `weir sql`, `weir run` or `weir app deploy`";
+    `weir sql`, `weir job run` or `weir app deploy`";
 
 /// The arguments of [`crate::Session::register_java_function`].
 #[derive(Debug, Clone, PartialEq, Eq)]

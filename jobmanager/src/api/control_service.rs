@@ -300,7 +300,7 @@ fn check_identity(leader: &Layers, bound_to: &str) -> Result<String, Status> {
         return Ok(cluster.identity.clone());
     }
     Err(Status::failed_precondition(format!(
-        "the task manager runs jobs of cluster {bound_to}, but this job manager has founded a new cluster; if the old one is lost, run `weir recover` or restart the task manager"
+        "the task manager runs jobs of cluster {bound_to}, but this job manager has founded a new cluster; if the old one is lost, run `weir cluster recover` or restart the task manager"
     )))
 }
 

@@ -153,7 +153,7 @@ impl RaftService {
         {
             return Err(Status::permission_denied(format!(
                 "job manager {} was removed from the cluster or replaced; empty its data \
-                 directory, and run 'weir jobmanager add' if it was removed",
+                 directory, and run 'weir cluster jobmanager add' if it was removed",
                 request.from
             )));
         }

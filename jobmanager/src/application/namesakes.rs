@@ -99,7 +99,7 @@ pub async fn check(
                     .map_err(BackupError::from)?
             {
                 return Err(RequestError::Rejected(refusal(&format!(
-                    "{message}; to continue from it, run `weir recover`"
+                    "{message}; to continue from it, run `weir cluster recover`"
                 ))));
             }
             warning = Some(format!(

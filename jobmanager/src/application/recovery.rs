@@ -136,7 +136,7 @@ async fn check_lost(
                 .map_err(BackupError::from)?
         {
             let message = format!(
-                "{} is still running; to take over anyway, run `weir recover --from-cluster {id}`",
+                "{} is still running; to take over anyway, run `weir cluster recover --from-cluster {id}`",
                 backup.describe_owner(&own_id)
             );
             return Err(RequestError::Rejected(Problem::new(

@@ -123,7 +123,7 @@ impl<'a> FallBack<'a> {
         format!(
             "none of the {} retained snapshots is usable (checkpoints: {}, savepoints: \
              {savepoints}): {}. Repair the files or choose another savepoint, and start a new job \
-             with 'weir run --from-savepoint'.{moved} Output that was committed after that \
+             with 'weir job run --from-savepoint'.{moved} Output that was committed after that \
              snapshot is written again",
             points.len(),
             points.len() - savepoints,

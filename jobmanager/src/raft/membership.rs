@@ -129,7 +129,7 @@ fn rejoin(
     let id = new.id;
     let unknown = || {
         Refusal::Wrong(format!(
-            "job manager {id} is not a member; add it with 'weir jobmanager add {id}={}'",
+            "job manager {id} is not a member; add it with 'weir cluster jobmanager add {id}={}'",
             new.address
         ))
     };
@@ -360,7 +360,7 @@ mod tests {
         );
         assert!(old.contains("empty that directory"), "{old}");
         let rejoin = Change::Rejoin(member(3, 9, Role::Unspecified));
-        assert!(refusal(&members, &rejoin, &[1, 2]).contains("weir jobmanager add 3=h:3"));
+        assert!(refusal(&members, &rejoin, &[1, 2]).contains("weir cluster jobmanager add 3=h:3"));
         assert!(
             done(
                 &mut members,

@@ -21,7 +21,7 @@ pub(crate) const SKIPPED_CHECKPOINTS: u64 = 100;
 pub enum RebuildError {
     /// This is not a survivor.
     #[error(
-        "{0} has no data of a cluster member; use the configuration of the surviving job manager, or `weir recover` if there is none"
+        "{0} has no data of a cluster member; use the configuration of the surviving job manager, or `weir cluster recover` if there is none"
     )]
     NoData(PathBuf),
     /// The data is in use or unreadable.

@@ -268,7 +268,10 @@ async fn members_are_added_and_removed_one_at_a_time() {
     // Not before somebody says so.
     let uninvited = leads.raft.change(Change::Rejoin(new.clone())).await;
     let uninvited = uninvited.unwrap_err().to_string();
-    assert!(uninvited.contains("weir jobmanager add 4="), "{uninvited}");
+    assert!(
+        uninvited.contains("weir cluster jobmanager add 4="),
+        "{uninvited}"
+    );
     leads.raft.change(Change::Add(new)).await.unwrap();
     change(&members, Change::Promote(4), |leader| {
         leader.role(4) == Some(v1::JobManagerRole::Voter)

@@ -164,7 +164,7 @@ pub fn without_job(application: &str, state: &v1::ApplicationState) -> Applicati
         Ending::Failed if !state.taken_by.is_empty() => health(
             Condition::Failed,
             &state.error,
-            "take it over with `weir recover`, or delete it here, which leaves its files",
+            "take it over with `weir cluster recover`, or delete it here, which leaves its files",
         ),
         Ending::Failed => health(
             Condition::Failed,

@@ -13,7 +13,7 @@ pub const POLL_MAX: Duration = Duration::from_millis(250);
 /// Of SHOW JOBS and DESCRIBE JOB.
 pub const COLUMNS: &[&str] = &["job id", "job name", "status", "start time"];
 
-const LIST_JOBS: &str = "`weir list`";
+const LIST_JOBS: &str = "`weir job list`";
 
 /// Why [`select`] has found no job.
 #[derive(Debug, thiserror::Error)]

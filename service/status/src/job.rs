@@ -1,4 +1,4 @@
-//! `weir status --format json`.
+//! `weir job status --format json`.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! `weir rescale` under load: the rows are exact, and no state is lost on the way up or down.
+//! `weir job rescale` under load: the rows are exact, and no state is lost on the way up or down.
 
 use std::time::{Duration, Instant};
 

@@ -206,7 +206,7 @@ fn is_updated_and_rescaled_exactly(line: &'static str) {
     ] {
         assert!(listed.fine().contains(part), "{listed:?}");
     }
-    state("show").refuses(&["Flink program", "weir state ls"]);
+    state("show").refuses(&["Flink program", "weir job state ls"]);
 
     let directory = Path::new(snapshot.as_str().unwrap().trim_start_matches("file://"));
     let directory = directory.ancestors().nth(2).unwrap();

@@ -1,4 +1,4 @@
-//! `weir run --local` with a jar: flags, runtime properties, the job client and errors.
+//! `weir job run --local` with a jar: flags, runtime properties, the job client and errors.
 
 use std::fs;
 use std::net::TcpListener;

@@ -77,7 +77,7 @@ impl Stopped {
         self.path("edited.sql").display().to_string()
     }
 
-    /// `weir plan --diff`. `setting` is set to true.
+    /// `weir job plan --diff`. `setting` is set to true.
     fn diff(&self, edits: &[(&str, &str)], setting: Option<&str>) -> Said {
         let file = self.edited(edits);
         let setting = setting.map(|key| format!("--set={key}=true"));
@@ -86,7 +86,7 @@ impl Stopped {
         weir_says(&arguments)
     }
 
-    /// Runs the edited job from the savepoint, after checking that `weir plan` predicts the outcome.
+    /// Runs the edited job from the savepoint, after checking that `weir job plan` predicts the outcome.
     fn resume(&self, edits: &[(&str, &str)], setting: Option<&str>) -> Said {
         std::fs::remove_dir_all(self.path("resumed")).ok();
         let edits = [edits, &[("/output'", "/resumed'")]].concat();

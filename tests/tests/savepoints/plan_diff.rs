@@ -1,4 +1,4 @@
-//! `weir plan --diff`: what an edited script would do with the state of a savepoint.
+//! `weir job plan --diff`: what an edited script would do with the state of a savepoint.
 
 use std::path::Path;
 

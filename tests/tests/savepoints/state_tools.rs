@@ -1,4 +1,4 @@
-//! `weir state` and the connector `savepoint` give what jobs had put into their state.
+//! `weir job state` and the connector `savepoint` give what jobs had put into their state.
 
 use std::path::Path;
 
@@ -7,7 +7,7 @@ use weir_tests::resume::{case, manifest_folder, newest, parsed_text, versions};
 use weir_tests::said::weir_says;
 use weir_tests::savepoints::IN_FLIGHT;
 
-/// Rows of a table of an operator's, by `weir state export`.
+/// Rows of a table of an operator's, by `weir job state export`.
 fn exported(path: &Path, operator: &str, table: &str) -> Vec<Value> {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("rows.json").display().to_string();

@@ -1,4 +1,4 @@
-//! The shared catalog, through `weir sql`, `weir run`, `weir plan` and applications.
+//! The shared catalog, through `weir sql`, `weir job run`, `weir job plan` and applications.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

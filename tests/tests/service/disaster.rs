@@ -1,4 +1,4 @@
-//! Lost, stale and copied data of job managers, and `weir recover`.
+//! Lost, stale and copied data of job managers, and `weir cluster recover`.
 
 mod damage;
 mod quorum;
@@ -137,7 +137,7 @@ fn a_previous_owner_that_is_alive_is_fenced() {
     assert_eq!(recover(&new, &[]), ["app resume"]);
     wait_until_disowned(&old, &new.grpc);
     old.app(&["start", "app"])
-        .refuses(&[&new.grpc, "weir recover"]);
+        .refuses(&[&new.grpc, "weir cluster recover"]);
     old.app(&["delete", "app"]).fine();
     old.deploy("other", IDLE, "").fine();
 
@@ -305,7 +305,7 @@ fn an_empty_cluster_refuses_to_start_over_and_can_recover_by_itself() {
     service.restart().unwrap();
     service
         .app(&["deploy", "app.yaml"])
-        .refuses(&["weir recover", "--no-state"]);
+        .refuses(&["weir cluster recover", "--no-state"]);
     service.kill_all();
     service
         .options

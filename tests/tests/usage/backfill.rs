@@ -89,7 +89,7 @@ fn interrupt_and_cancel(service: &Service) {
     .unwrap();
     client.signal(Signal::SIGINT);
     eventually("the client exits", TIMEOUT, || client.exit_code()).unwrap();
-    assert_says(&client.log_text(), "`weir app cancel sums`");
+    assert_says(&client.log_text(), "`weir app cancel-backfill sums`");
 
     let status = service.app(&["status", "sums"]);
     assert_says(status.fine(), "backfill from version 1 to 2, in progress");

@@ -1,4 +1,4 @@
-//! `weir run --local` for an application file, or for code with properties.
+//! `weir job run --local` for an application file, or for code with properties.
 
 use anyhow::Context;
 use weir_common::config::Config;

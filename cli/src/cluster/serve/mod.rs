@@ -49,7 +49,7 @@ pub async fn run(mut config: Config, args: ServeArgs) -> anyhow::Result<()> {
     ensure!(
         config.jobmanager.peers.len() <= 1,
         "`weir serve` runs a single job manager, but jobmanager.peers lists several; remove the \
-         key, or use `weir jobmanager`"
+         key, or use `weir cluster jobmanager`"
     );
     let addresses = Addresses::choose(&config, &args)?;
     let directory = DataDirectory::open(args.data_dir.as_deref()).await?;

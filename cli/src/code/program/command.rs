@@ -1,4 +1,4 @@
-//! `weir run` for a Flink program.
+//! `weir job run` for a Flink program.
 
 use anyhow::Context;
 use weir_common::config::Config;

@@ -117,7 +117,7 @@ async fn run_on(
         if let Some(found) = found {
             anyhow::ensure!(
                 command.property.is_empty(),
-                "{}; pass --property to `weir run --local` instead",
+                "{}; pass --property to `weir job run --local` instead",
                 found.warning
             );
             return hosted::run(&config, command, found, (client, embedded), interrupts).await;

@@ -1,4 +1,4 @@
-//! `weir state export`: whole tables into files, as JSON lines or Parquet.
+//! `weir job state export`: whole tables into files, as JSON lines or Parquet.
 
 use std::fs::File;
 use std::io::{BufWriter, Write, stdout};

@@ -1,4 +1,4 @@
-//! `weir state ls`: the operators of a snapshot and the tables of each.
+//! `weir job state ls`: the operators of a snapshot and the tables of each.
 
 use std::io::{Write, stdout};
 

@@ -1,4 +1,4 @@
-//! `weir state`: what a savepoint or checkpoint holds, without a cluster and without the job that wrote it.
+//! `weir job state`: what a savepoint or checkpoint holds, without a cluster and without the job that wrote it.
 
 mod export;
 mod list;
@@ -25,7 +25,7 @@ impl Opened {
         anyhow::ensure!(
             !weir_layout::hosted::is_hosted(self.reader.manifest()),
             "the snapshot was written by a Flink program, so only that program's serializers can \
-             read its state; `weir state ls` lists its operators and their sizes"
+             read its state; `weir job state ls` lists its operators and their sizes"
         );
         Ok(&self.reader)
     }

@@ -1,4 +1,4 @@
-//! `weir state show`: the first rows of an operator's state.
+//! `weir job state show`: the first rows of an operator's state.
 
 use std::io::{Write, stdout};
 

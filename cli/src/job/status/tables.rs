@@ -1,4 +1,4 @@
-//! The tables of `weir status`. Each fits into 80 columns.
+//! The tables of `weir job status`. Each fits into 80 columns.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -20,7 +20,7 @@ const REWRITE_OR_IGNORE: &str = "Restore from an earlier checkpoint or savepoint
     'sink.lost-transactions' = 'ignore' to continue without them";
 /// The same for a snapshot of release 0.1.0.
 const WITHOUT_RECORD: &str = "The snapshot is from a release that did not record commits. If the \
-    'weir stop' or 'weir savepoint' that created it succeeded, the transaction was committed: \
+    'weir job stop' or 'weir job savepoint' that created it succeeded, the transaction was committed: \
     start with 'sink.lost-transactions' = 'ignore', which then loses nothing. Otherwise, restore \
     from an earlier checkpoint or savepoint to write the records again";
 

@@ -73,7 +73,7 @@ impl Session {
 pub(super) fn check_planner(key: &str, value: &str) -> Result<()> {
     if key == PLANNER.key && value.trim().eq_ignore_ascii_case("flink") {
         return Err(SqlError::new("Flink's planner is supported only in scripts").hint(
-            "put the statements in a file, and run it with `weir sql`, `weir run` or `weir app deploy`",
+            "put the statements in a file, and run it with `weir sql`, `weir job run` or `weir app deploy`",
         ));
     }
     Ok(())

@@ -92,7 +92,7 @@ pub async fn restore_flink_savepoint(
 pub fn refuse_script(script: &HostedScript) -> Status {
     Status::invalid_argument(format!(
         "the script needs Flink's planner ({}), which does not run in a job manager; submit it \
-         with `weir run SCRIPT`, or deploy it with `weir app deploy SCRIPT`",
+         with `weir job run SCRIPT`, or deploy it with `weir app deploy SCRIPT`",
         script.reason
     ))
 }

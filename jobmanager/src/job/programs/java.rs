@@ -144,7 +144,7 @@ impl<'a> Java<'a> {
             return Err(match self.requester {
                 Requester::Caller { .. } => failed(
                     ErrorCode::Invalid,
-                    format!("{reason}, or submit it with `weir run SCRIPT`"),
+                    format!("{reason}, or submit it with `weir job run SCRIPT`"),
                 ),
                 Requester::Application { .. } => object::invalid(format!(
                     "{reason}, or deploy a local script with `weir app deploy`"

@@ -164,7 +164,10 @@ fn a_busy_subtask_is_skewed_only_if_it_gets_far_more_than_the_others() {
     for rates in [&[500.0][..], &[120.0, 100.0], &[0.0, 0.0]] {
         let busy = findings(&busy_job(rates), 0).remove(0);
         assert_eq!(busy.kind(), v1::finding::Kind::Busy);
-        assert!(busy.next_step.contains("`weir rescale ID --parallelism N`"));
+        assert!(
+            busy.next_step
+                .contains("`weir job rescale ID --parallelism N`")
+        );
     }
 }
 

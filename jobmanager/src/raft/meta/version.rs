@@ -310,7 +310,7 @@ pub fn required_by_graph(graph: &v1::JobGraph) -> u32 {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
     "this operation requires cluster version {required}, but the cluster is at version {current}; \
-     the version rises when all job managers are upgraded and running (see 'weir jobmanager list')"
+     the version rises when all job managers are upgraded and running (see 'weir cluster jobmanager list')"
 )]
 pub struct VersionTooLow {
     /// Version that the command needs.

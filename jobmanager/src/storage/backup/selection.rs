@@ -27,10 +27,10 @@ pub enum Wanted<'a> {
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SelectionError {
-    #[error("the storage has applications of several clusters; choose one with `weir recover --from-cluster ID`:\n  {}", .0.join("\n  "))]
+    #[error("the storage has applications of several clusters; choose one with `weir cluster recover --from-cluster ID`:\n  {}", .0.join("\n  "))]
     Ambiguous(Vec<String>),
     #[error(
-        "the storage has nothing of a cluster with the ID '{0}'; `weir recover --dry-run` lists what it has"
+        "the storage has nothing of a cluster with the ID '{0}'; `weir cluster recover --dry-run` lists what it has"
     )]
     Unknown(String),
 }

@@ -1,4 +1,4 @@
-"""Plain jobs: those that INSERT statements and `weir run` start."""
+"""Plain jobs: those that INSERT statements and `weir job run` start."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True)
 class JobStatus:
-    """A job at one moment. `details` has all fields of `weir status --format json` or `weir list --format json`."""
+    """A job at one moment. `details` has all fields of `weir job status --format json` or `weir job list --format json`."""
 
     job_id: str
     name: str

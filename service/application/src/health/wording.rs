@@ -87,7 +87,7 @@ pub fn busy_remedy(deployment: Deployment<'_>) -> String {
              the autoscaler's latest decision"
         ),
         Deployment::Job(id) => {
-            format!("raise the parallelism with `weir rescale {id} --parallelism N`")
+            format!("raise the parallelism with `weir job rescale {id} --parallelism N`")
         }
     }
 }

@@ -145,7 +145,7 @@ pub enum Refusal {
     #[error("application '{0}' already exists and is not managed by {1}")]
     OtherOwner(String, String),
     #[error(
-        "application '{name}' belongs to {owner}; `weir recover` takes it over, and deleting it here leaves its files untouched"
+        "application '{name}' belongs to {owner}; `weir cluster recover` takes it over, and deleting it here leaves its files untouched"
     )]
     OtherCluster { name: String, owner: String },
     #[error("{user} starts from {location}; start it first, or choose other state for it")]
@@ -266,5 +266,5 @@ fn start_command(name: &str) -> String {
 }
 
 fn cancel_command(name: &str) -> String {
-    format!("run `weir app cancel {name}`")
+    format!("run `weir app cancel-backfill {name}`")
 }

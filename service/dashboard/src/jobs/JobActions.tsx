@@ -158,7 +158,7 @@ function OutcomeDialog({ outcome, onClose }: { outcome: Outcome; onClose: () => 
     <Dialog title={outcome.title} onClose={onClose}>
       <Stack gap="sm">
         <Text size="sm">
-          To start a job from this state, pass this path to <Code>weir run --from-savepoint</Code>.
+          To start a job from this state, pass this path to <Code>weir job run --from-savepoint</Code>.
         </Text>
         <Code block style={{ whiteSpace: "pre-wrap", overflowWrap: "anywhere" }}>
           {outcome.path}

@@ -43,7 +43,7 @@ function NoJobs() {
   return (
     <Panel>
       <Empty title="No jobs yet" action={action}>
-        Applications, SQL queries and <code>weir run</code> all run as jobs.
+        Applications, SQL queries and <code>weir job run</code> all run as jobs.
       </Empty>
     </Panel>
   );

@@ -111,7 +111,7 @@ export function distributionOf({ info, subtasks }: Vertex): Distribution | undef
 export const NO_WATERMARK = -(2n ** 63n);
 const END_OF_INPUT = 2n ** 63n - 1n;
 
-/** In UTC, like `weir status`: a watermark of a TIMESTAMP column has no time zone to convert from. */
+/** In UTC, like `weir job status`: a watermark of a TIMESTAMP column has no time zone to convert from. */
 export function formatWatermark(ms: bigint | undefined): string {
   if (ms === undefined || ms === NO_WATERMARK) return "None";
   if (ms === END_OF_INPUT) return "End of input";

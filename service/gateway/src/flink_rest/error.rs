@@ -9,7 +9,7 @@ use tonic::{Code, Status};
 use crate::{Refusal, RefusalKind};
 
 pub const SUBMIT_WITH_WEIR: &str =
-    "start a jar or a SQL script with `weir run` or `weir app deploy`";
+    "start a jar or a SQL script with `weir job run` or `weir app deploy`";
 
 pub type Result<T = Json<Value>> = std::result::Result<T, RestError>;
 

@@ -52,7 +52,7 @@ const FEATURES: &[(&str, &str, &[&str])] = &[
     ),
     (
         "JVM diagnostics (environment, thread dumps, profilers and flame graphs)",
-        "`weir status` names a job's bottleneck",
+        "`weir job status` names a job's bottleneck",
         &[
             "/jobmanager/environment",
             "/jobmanager/thread-dump",
@@ -72,7 +72,7 @@ const FEATURES: &[(&str, &str, &[&str])] = &[
     ),
     (
         "reading accumulators and execution results through the REST API",
-        "use GET /jobs/:jobid/status, or `weir run --wait`",
+        "use GET /jobs/:jobid/status, or `weir job run --wait`",
         &[
             "/jobs/{job}/accumulators",
             "/jobs/{job}/execution-result",
@@ -90,7 +90,7 @@ const FEATURES: &[(&str, &str, &[&str])] = &[
     ),
     (
         "the rescaling and rescale history resources",
-        "use /jobs/:jobid/resource-requirements or `weir rescale`",
+        "use /jobs/:jobid/resource-requirements or `weir job rescale`",
         &[
             "/jobs/{job}/rescaling",
             "/jobs/{job}/rescaling/{*rest}",

@@ -1,4 +1,4 @@
-//! The gateway of `weir jobmanager`: followers, mutual TLS and HTTPS.
+//! The gateway of `weir cluster jobmanager`: followers, mutual TLS and HTTPS.
 
 use serde_json::{Value, json};
 use weir_tests::cluster::{Cluster, ClusterOptions};

@@ -171,8 +171,8 @@ fn bad_and_unauthorized_requests_leave_the_jobs_alone() {
             400,
             "missing",
         ),
-        ("POST", "/jars/upload".to_owned(), "", 501, "weir run"),
-        ("POST", "/v1/jobs".to_owned(), "", 501, "weir run"),
+        ("POST", "/jars/upload".to_owned(), "", 501, "weir job run"),
+        ("POST", "/v1/jobs".to_owned(), "", 501, "weir job run"),
         (
             "POST",
             format!("/jobs/{owned}/stop"),

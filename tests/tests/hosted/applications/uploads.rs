@@ -147,7 +147,10 @@ fn a_job_can_name_only_intact_uploads_and_its_copy_ends_with_it() {
 
     let script = "SET 'table.exec.planner' = 'flink'; SELECT 1;".to_owned();
     let refusal = follower.submit(Program::SqlScript(script)).unwrap_err();
-    assert!(refusal.message().contains("`weir run SCRIPT`"), "{refusal}");
+    assert!(
+        refusal.message().contains("`weir job run SCRIPT`"),
+        "{refusal}"
+    );
 }
 
 #[test]

@@ -76,7 +76,7 @@ pub fn options(
     }
 }
 
-/// `weir run JAR FLAGS -- ARGUMENTS`
+/// `weir job run JAR FLAGS -- ARGUMENTS`
 pub fn run(cluster: &Cluster, jar: &Path, line: &str, flags: &[&str], arguments: &[&str]) -> Said {
     let mut command = cluster.command("run");
     command

@@ -46,7 +46,7 @@ pub fn assert_counts_on(output: &Path) {
     assert_eq!(ids, (1..=ids.len()).collect::<Vec<_>>());
 }
 
-/// The lines of `weir taskmanager list`.
+/// The lines of `weir cluster taskmanager list`.
 pub fn task_managers(service: &Service) -> Vec<Value> {
     let listed = service.weir(&["taskmanager", "list", "--format", "json"]);
     let parse = |line| serde_json::from_str(line).unwrap();
@@ -64,7 +64,7 @@ pub fn wait_for_children(service: &Service, count: usize) {
     settled.unwrap();
 }
 
-/// The task managers on which the job of `weir status` runs.
+/// The task managers on which the job of `weir job status` runs.
 pub fn hosts(service: &Service, job: &Value) -> Vec<Value> {
     let subtasks = job["subtasks"].as_array().unwrap().iter();
     let ids: BTreeSet<_> = subtasks.map(|it| it["task_manager"].as_str()).collect();
@@ -97,7 +97,7 @@ pub fn run_job(service: &Service, sql: &str, parallelism: u32) -> String {
     service.weir(&["run", "plain.sql"]).fine().trim().to_owned()
 }
 
-/// Waits until the job runs and `condition` holds for the output of `weir status`.
+/// Waits until the job runs and `condition` holds for the output of `weir job status`.
 pub fn wait_for_job(service: &Service, id: &str, condition: impl Fn(&Value) -> bool) -> Value {
     let mut last = String::new();
     let found = eventually("the job is running as expected", TIMEOUT, || {
