@@ -67,6 +67,26 @@ test("deploys a file, takes a snapshot, updates, rolls back and restores", async
   await expect(page.getByRole("list", { name: "Steps" })).toContainText("version 1");
 });
 
+test("compares the SQL and the settings of any two versions", async ({ page, weir }) => {
+  const spec = { settings: { "table.exec.state.ttl": "1 d" }, properties: { shop: { values: { region: "north" } } } };
+  await weir.deploy("edited", countingScript("first"), {}, { noStart: true });
+  await weir.deploy("edited", countingScript("second"), spec, { noStart: true });
+  await weir.deploy("edited", countingScript("second"), { ...spec, snapshots: { keep: 3 } }, { noStart: true });
+  await page.goto("/ui/applications/edited/versions");
+  const changes = page.getByRole("region", { name: "Changes" });
+  const settings = changes.getByRole("table", { name: "Changed settings" }).locator("tbody tr");
+  await expect(changes).toContainText(/From version 2 to version 3.*The code is the same/);
+  await expect(settings).toHaveText(["snapshots.keepnot set3"]);
+
+  await page.getByRole("button", { name: /^Version 1/ }).click();
+  await expect(changes).toContainText("From version 1 to version 3");
+  await changes.getByLabel("Version to compare with").selectOption("2");
+  await page.reload();
+  await expect(changes.locator(".cm-deletedLine")).toHaveText([/^CREATE TABLE counts.*'first'/]);
+  await expect(changes.locator(".cm-changedLine")).toHaveText([/^CREATE TABLE counts.*'second'/]);
+  await expect(settings).toHaveText(["properties.shop.regionnot setnorth", "settings.table.exec.state.ttlnot set1 d"]);
+});
+
 test("rescales, stops, starts and deletes", async ({ page, weir, expectedFailures }) => {
   await weir.deploy("clicks", countingScript("clicks"), { checkpoints: { intervalMs: 500 } });
   await page.goto("/ui/applications/clicks/snapshots");
@@ -166,9 +186,10 @@ test("shows an autoscaling decision with the lag and parallelism", async ({ page
   await page.goto("/ui/applications/elastic/autoscaling");
   await expect(page.getByText("Weir scales between 1 and 4 to keep the lag under 30 s.")).toBeVisible();
   await expect(page.getByRole("table", { name: "Decisions" })).toContainText(/2 → 1Scale down/);
-  await expect(page.getByRole("figure", { name: "Lag and parallelism" })).toContainText(
-    /Parallelism1Lag objective30 s/,
-  );
+  await expect(page.getByRole("figure", { name: "Parallelism" })).toHaveText("Parallelism1");
+  const lag = page.getByRole("figure", { name: "Lag" });
+  await expect(lag).toContainText("Lag objective30 s");
+  await expect(lag).not.toContainText("Parallelism");
 });
 
 test("HTML in names, SQL and log lines is shown as text", async ({ page, weir, expectedFailures }) => {

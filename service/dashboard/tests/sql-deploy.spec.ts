@@ -64,6 +64,28 @@ test("deploys an application, and shows the effect on state before an update", a
   await expect(page.getByText("counts, version 3")).toBeVisible();
 });
 
+test("the review shows a failed connection first, and in another color than the notes", async ({ page, weir }) => {
+  const editor = await Editor.open(page);
+  const dialog = page.getByRole("dialog");
+  await editor.write(`CREATE TABLE absent (k INT) WITH (
+      'connector' = 'filesystem', 'path' = '${weir.directory}/absent', 'format' = 'csv');
+    CREATE TABLE ticks (k INT) WITH ('connector' = 'datagen');
+    CREATE TABLE counts (k INT, n BIGINT) WITH ('connector' = 'blackhole');
+    INSERT INTO counts SELECT k, COUNT(*) FROM (SELECT k FROM absent UNION ALL SELECT k FROM ticks) GROUP BY k;`);
+  await editor.button("Deploy as application").click();
+  await dialog.getByLabel("Name").fill("misspelled");
+  await editor.button("Review").click();
+  await expect(editor.button("Deploy anyway")).toBeVisible();
+  const failure = dialog.locator("[role=alert], [role=note]").first();
+  const note = dialog.getByRole("note").first();
+  await expect(failure).toContainText("Connection check failed: absent");
+  await expect(dialog.getByText(`${weir.directory}/absent`)).toHaveCount(1);
+  await expect(note).not.toHaveCSS(
+    "background-color",
+    await failure.evaluate((it) => getComputedStyle(it).backgroundColor),
+  );
+});
+
 test("running an application's script leaves the shared catalog unchanged", async ({ page, weir }) => {
   await weir.deploy("trial", script("k").replace("${input.rate}", "5"));
   const before = await weir.rpc("CatalogService/GetCatalog");

@@ -1,5 +1,5 @@
 import { Alert, Stack, Table, Text } from "@mantine/core";
-import { AlertIcon } from "@primer/octicons-react";
+import { AlertIcon, InfoIcon } from "@primer/octicons-react";
 import { Panel } from "../components/Panel";
 import { Prose } from "../components/Prose";
 import { StatusBadge, type Tone } from "../components/StatusBadge";
@@ -10,6 +10,7 @@ import {
   type DeployApplicationResponse,
   type StateEffect,
 } from "../gen/weir/v1/application_pb";
+import type { TableConnection } from "../gen/weir/v1/connection_pb";
 import { BackfillPreview, type PreviewProps } from "./backfill/BackfillPreview";
 import { Comparison } from "./Comparison";
 
@@ -33,24 +34,48 @@ function describeChange({ change, version, backfill }: DeployApplicationResponse
 export function ChangePreview({
   request,
   response,
+  cautions = [],
   onBackfill,
-}: PreviewProps & { request?: DeployApplicationRequest }) {
+}: PreviewProps & { request?: DeployApplicationRequest; cautions?: string[] }) {
+  const failures = response.connections.filter(({ error }) => error);
+  // The server repeats each failure as a warning.
+  const notes = response.warnings.filter((warning) => !failures.some(({ error }) => warning.endsWith(error)));
   // Without any state, every operator of a new application starts empty.
   const obvious = response.change === Change.CREATE && response.effects.every(({ action }) => action === "rebuild");
   return (
     <Stack gap="sm">
+      <Failures failures={failures} />
+      <Warnings warnings={cautions} />
       <Text size="sm">{describeChange(response)}</Text>
       <Verdict verdict={response.verdict} />
       <BackfillPreview response={response} onBackfill={onBackfill} />
       <StateEffects effects={obvious || response.backfill ? [] : response.effects} />
       {request && response.change === Change.UPDATE && <Comparison request={request} />}
       <Connected response={response} />
-      <Warnings warnings={response.warnings} />
+      {notes.map((note, index) => (
+        <Alert key={index} role="note" color="yellow" icon={<InfoIcon />}>
+          <Prose>{note}</Prose>
+        </Alert>
+      ))}
     </Stack>
   );
 }
 
-/** The failed connections are among the warnings. */
+function Failures({ failures }: { failures: TableConnection[] }) {
+  return failures
+    .toSorted((a, b) => Number(b.isFatal) - Number(a.isFatal))
+    .map(({ table, error, isFatal }, index) => (
+      <Alert key={index} color="red" icon={<AlertIcon />} title={`Connection check failed: ${table}`}>
+        <Prose>{error}</Prose>
+        {isFatal && (
+          <Text inherit fw={600} mt={4}>
+            The job cannot work until this is fixed.
+          </Text>
+        )}
+      </Alert>
+    ));
+}
+
 function Connected({ response }: { response: DeployApplicationResponse }) {
   const tables = response.connections.filter(({ error }) => !error).map(({ table }) => table);
   if (tables.length === 0) return null;

@@ -1,17 +1,17 @@
 import uPlot from "uplot";
-import { formatClock } from "../format";
+import { formatClock, formatTime } from "../format";
 
 export interface ChartSeries {
   label: string;
-  /** One for each time. Null is a gap. */
+  /** One for each position. Null is a gap. */
   values: (number | null)[];
   /** The name of a theme color, such as "blue". */
   color: string;
   format: (value: number | null) => string;
   step?: boolean;
   dashed?: boolean;
-  /** Uses the right axis. */
-  right?: boolean;
+  /** Has values at only some positions. They are marked, and connected across the gaps. */
+  sparse?: boolean;
   /** The axis reaches at least this value. */
   softMax?: number;
   /** The allowed distances between ticks, ascending. */
@@ -25,8 +25,11 @@ export interface ChartMarker {
 }
 
 export interface ChartContent {
-  /** Milliseconds since the epoch, ascending. */
-  times: number[];
+  /** Ascending: milliseconds since the epoch, or the indexes of `categories`. */
+  positions: number[];
+  /** Makes it a bar chart with these labels. */
+  categories?: string[];
+  /** They share the axis of the first one. */
   series: ChartSeries[];
   markers?: ChartMarker[];
   /** Default: from the first time to the last. */
@@ -44,6 +47,8 @@ interface Look {
 const SECOND = 1000;
 const MINUTE = 60 * SECOND;
 const HOUR = 60 * MINUTE;
+const DAY = 24 * HOUR;
+const CHARACTER_PX = 6.5;
 
 export const WHOLE_TICKS = [1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1024, 4096, 16_384];
 export const DURATION_TICKS = [
@@ -58,36 +63,32 @@ export function chartOptions(
   content: () => ChartContent,
   onHover: (index: number | null) => void,
 ): uPlot.Options {
-  const { series } = content();
-  const left = series.find((line) => !line.right);
-  const right = series.find((line) => line.right);
+  const { series, categories } = content();
+  const [first] = series;
   const axis = axisStyle(look);
-  const valueAxis = (line: ChartSeries): uPlot.Axis => ({
+  const valueAxis: uPlot.Axis = {
     ...axis,
-    scale: line.right ? "right" : "left",
-    side: line.right ? 1 : 3,
-    size: (_, labels) => Math.max(line.right ? 30 : 48, ...(labels ?? []).map((text) => text.length * 6.5 + 12)),
-    incrs: line.ticks,
-    grid: { ...axis.grid, show: !line.right },
-    values: (_, ticks) => ticks.map((tick) => (tick === 0 ? "0" : line.format(tick))),
-  });
+    size: (_, labels) => Math.max(48, ...(labels ?? []).map((text) => text.length * CHARACTER_PX + 12)),
+    incrs: first?.ticks,
+    values: (_, ticks) => ticks.map((tick) => (tick === 0 || !first ? String(tick) : first.format(tick))),
+  };
+  const horizontal = categories ? categoryAxis(content) : timeAxis(content);
   return {
     width: look.width,
     height: look.height,
     ms: 1,
-    padding: [8, right ? 0 : 24, 0, 0],
+    padding: [8, 24, 0, 0],
     legend: { show: false },
     cursor: { y: false, drag: { x: false, y: false } },
-    scales: {
-      x: { range: (_, min, max) => content().range ?? (min < max ? [min, max] : [min - MINUTE, min + MINUTE]) },
-      left: valueScale(left),
-      right: valueScale(right),
-    },
-    axes: [
-      { ...axis, size: 24, space: 80, incrs: DURATION_TICKS.filter((tick) => tick >= SECOND), values: timeLabels },
-      ...[left, right].flatMap((line) => (line ? [valueAxis(line)] : [])),
+    scales: { x: horizontal.scale, y: valueScale(first) },
+    axes: [{ ...axis, size: 24, ...horizontal.axis }, valueAxis],
+    series: [
+      {},
+      ...series.map((line, index) => {
+        const color = look.color(line.color);
+        return categories ? barStyle(color) : lineStyle(line, color, index === 0 && !line.sparse);
+      }),
     ],
-    series: [{}, ...series.map((line, index) => lineStyle(line, look.color(line.color), index === 0))],
     hooks: {
       setCursor: [(plot) => onHover(plot.cursor.idx ?? null)],
       draw: [(plot) => drawMarkers(plot, content().markers ?? [], look)],
@@ -105,21 +106,60 @@ function axisStyle({ dark, font }: Look): uPlot.Axis {
 }
 
 function valueScale(line: ChartSeries | undefined): uPlot.Scale {
-  return { range: (_plot, _min, max) => [0, Math.max((max ?? 0) * 1.1, line?.softMax ?? 0) || 1] };
+  return {
+    range: (_plot, min, max) => {
+      const lowest = Math.min((min ?? 0) * 1.1, 0);
+      return [lowest, Math.max((max ?? 0) * 1.1, line?.softMax ?? 0) || (lowest < 0 ? 0 : 1)];
+    },
+  };
+}
+
+interface HorizontalAxis {
+  scale: uPlot.Scale;
+  axis: uPlot.Axis;
+}
+
+function timeAxis(content: () => ChartContent): HorizontalAxis {
+  return {
+    scale: { range: (_, min, max) => content().range ?? (min < max ? [min, max] : [min - MINUTE, min + MINUTE]) },
+    axis: { space: 80, incrs: DURATION_TICKS.filter((tick) => tick >= SECOND), values: timeLabels },
+  };
 }
 
 function timeLabels(_plot: uPlot, ticks: number[], _axis: number, _space: number, step: number): string[] {
+  if (step >= DAY) return ticks.map((tick) => formatTime(tick).slice(0, 10));
   return ticks.map((tick) => formatClock(tick).slice(0, step < MINUTE ? 8 : 5));
+}
+
+function categoryAxis(content: () => ChartContent): HorizontalAxis {
+  const label = (index: number, spacePx: number) => {
+    const text = content().categories?.[index] ?? "";
+    const fitting = Math.floor(spacePx / CHARACTER_PX);
+    return text.length > fitting ? `${text.slice(0, fitting - 1)}…` : text;
+  };
+  return {
+    scale: { time: false, range: () => [-0.5, content().positions.length - 0.5] },
+    axis: {
+      space: 44,
+      incrs: WHOLE_TICKS,
+      grid: { show: false },
+      values: (_plot, ticks, _axis, space) => ticks.map((tick) => label(tick, space)),
+    },
+  };
+}
+
+function barStyle(color: string): uPlot.Series {
+  return { fill: color, width: 0, points: { show: false }, paths: uPlot.paths.bars?.({ size: [0.7, 80] }) };
 }
 
 function lineStyle(line: ChartSeries, color: string, filled: boolean): uPlot.Series {
   return {
-    scale: line.right ? "right" : "left",
+    spanGaps: line.sparse,
     stroke: color,
     fill: filled ? `${color}18` : undefined,
     width: 1.5,
     dash: line.dashed ? [5, 5] : undefined,
-    points: { show: (plot) => !line.dashed && plot.data[0].length < 3, size: 5, fill: color },
+    points: { show: (plot) => !line.dashed && plot.data[0].length < (line.sparse ? 100 : 3), size: 5, fill: color },
     paths: line.step ? uPlot.paths.stepped?.({ align: 1 }) : undefined,
   };
 }

@@ -4,7 +4,7 @@ import { usePoll } from "../api/usePoll";
 import { DURATION_TICKS } from "../components/chartOptions";
 import { Panel } from "../components/Panel";
 import { Empty, QueryState } from "../components/states";
-import { TimeChart } from "../components/TimeChart";
+import { Chart } from "../components/Chart";
 import { formatBytes, formatCount, formatDuration, plural } from "../format";
 import {
   PendingCheckpoint_Phase,
@@ -112,7 +112,7 @@ function Trends({ checkpoints }: { checkpoints: CheckpointStats[] }) {
   if (completed.length < 2) return null;
   const values = (field: "triggeredMs" | "durationMs" | "stateBytes" | "uploadedBytes") =>
     completed.map((checkpoint) => Number(checkpoint[field]));
-  const chart = { times: values("triggeredMs"), height: 130 };
+  const chart = { positions: values("triggeredMs"), height: 130 };
   const durations = [
     { label: "End to end", values: values("durationMs"), color: "blue", format: formatDuration, ticks: DURATION_TICKS },
   ];
@@ -123,10 +123,10 @@ function Trends({ checkpoints }: { checkpoints: CheckpointStats[] }) {
   return (
     <SimpleGrid cols={{ base: 1, md: 2 }}>
       <Panel title="Checkpoint duration">
-        <TimeChart label="Checkpoint duration" series={durations} {...chart} />
+        <Chart label="Checkpoint duration" series={durations} {...chart} />
       </Panel>
       <Panel title="Checkpoint size">
-        <TimeChart label="Checkpoint size" series={sizes} {...chart} />
+        <Chart label="Checkpoint size" series={sizes} {...chart} />
       </Panel>
     </SimpleGrid>
   );

@@ -1,8 +1,8 @@
 import { Anchor, Badge, Group, Stack, Table } from "@mantine/core";
-import { useEffect, useRef } from "react";
 import { Link, useLocation, useSearchParams } from "react-router";
 import { Panel } from "../components/Panel";
 import { Empty } from "../components/states";
+import { useReveal } from "../components/useReveal";
 import { ABSENT, formatBytes, formatRate } from "../format";
 import type { Finding, GetJobResponse } from "../gen/weir/v1/api_pb";
 import { isBottleneck, vertexFlag } from "./findings";
@@ -10,17 +10,18 @@ import { JobGraph } from "./graph/JobGraph";
 import { Legend } from "./graph/Legend";
 import { HeaderRow, numeric } from "../components/HeaderRow";
 import { Meter, SHARES } from "./Meter";
-import { distributionOf, total, vertexLabel, vertexPath, verticesOf, type Vertex } from "./model";
+import { distributionOf, hasEnded, total, vertexLabel, vertexPath, verticesOf, type Vertex } from "./model";
 import { SamplePanel } from "./SamplePanel";
 import { VertexPanel } from "./VertexPanel";
 
 export function GraphTab({ job, jobId }: { job: GetJobResponse; jobId: string }) {
   const [params] = useSearchParams();
+  const navigation = useLocation().key;
   const vertices = verticesOf(job);
   const requested = vertices.find(({ info }) => String(info.id) === params.get("vertex"));
   const bottleneck = job.findings.find(isBottleneck)?.subtask?.vertex;
   const selected = requested ?? vertices.find(({ info }) => info.id === bottleneck) ?? vertices[0];
-  const details = useReveal(requested !== undefined);
+  const details = useReveal(requested && navigation);
   if (!selected) {
     return (
       <Panel>
@@ -36,7 +37,13 @@ export function GraphTab({ job, jobId }: { job: GetJobResponse; jobId: string })
         actions={<Legend />}
         flush
       >
-        <JobGraph jobId={jobId} vertices={vertices} findings={job.findings} selected={selected.info.id} />
+        <JobGraph
+          pathOf={(vertex) => vertexPath(jobId, vertex)}
+          ended={job.job !== undefined && hasEnded(job.job)}
+          vertices={vertices}
+          findings={job.findings}
+          selected={selected.info.id}
+        />
       </Panel>
       <div ref={details} style={{ scrollMargin: "72px 0 16px" }}>
         <VertexPanel key={selected.info.id} vertex={selected} findings={job.findings} />
@@ -45,16 +52,6 @@ export function GraphTab({ job, jobId }: { job: GetJobResponse; jobId: string })
       {vertices.length > 1 && <VertexTable jobId={jobId} vertices={vertices} findings={job.findings} />}
     </Stack>
   );
-}
-
-/** Scrolls an element into view after each navigation. */
-function useReveal(enabled: boolean) {
-  const element = useRef<HTMLDivElement>(null);
-  const { key } = useLocation();
-  useEffect(() => {
-    if (enabled) element.current?.scrollIntoView({ block: "nearest" });
-  }, [enabled, key]);
-  return element;
 }
 
 function VertexTable({ jobId, vertices, findings }: { jobId: string; vertices: Vertex[]; findings: Finding[] }) {

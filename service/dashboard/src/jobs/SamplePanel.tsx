@@ -1,7 +1,8 @@
 import { NativeSelect, Stack, Table, Text } from "@mantine/core";
 import { useMutation } from "@tanstack/react-query";
-import { useState } from "react";
+import { useEffect, useEffectEvent, useState } from "react";
 import { api } from "../api/clients";
+import { useDenial } from "../auth/session";
 import { ActionButton } from "../components/ActionButton";
 import { HeaderRow } from "../components/HeaderRow";
 import { Panel } from "../components/Panel";
@@ -12,15 +13,30 @@ import type { OperatorSample } from "../gen/weir/v1/inspect_pb";
 import { isNumeric } from "../sql/results/cells";
 import { CHANGE_SYMBOLS } from "../sql/results/ResultBuffer";
 
+/** On a narrow screen the table scrolls, instead of wrapping a value as short as a timestamp. */
+const UNWRAPPED_CHARACTERS = 30;
 const DURATIONS = [5, 20, 60].map((seconds) => ({ value: String(seconds * 1000), label: `Up to ${seconds} s` }));
 
-export function SamplePanel({ summary, vertex }: { summary: JobSummary; vertex: VertexInfo }) {
+interface SamplePanelProps {
+  summary: JobSummary;
+  vertex: VertexInfo;
+  /** Takes a sample as soon as an operator is chosen. */
+  eager?: boolean;
+}
+
+export function SamplePanel({ summary, vertex, eager = false }: SamplePanelProps) {
   const { application, jobId } = summary;
-  const [operator, setOperator] = useState(vertex.operators.at(-1)?.uid ?? "");
+  const first = vertex.operators.findLast(({ source, sink }) => source || sink) ?? vertex.operators.at(-1);
+  const [operator, setOperator] = useState(first?.uid ?? "");
   const [duration, setDuration] = useState("5000");
   const sampling = useMutation({
     mutationFn: () => api.inspect.sampleRows({ application, jobId, operator, durationMs: BigInt(duration) }),
   });
+  const unavailable = useDenial("application") ?? obstacle(summary, vertex);
+  const sampleEagerly = useEffectEvent(() => {
+    if (eager && !unavailable) sampling.mutate();
+  });
+  useEffect(() => sampleEagerly(), [operator]);
   const actions = (
     <>
       <NativeSelect
@@ -44,7 +60,7 @@ export function SamplePanel({ summary, vertex }: { summary: JobSummary; vertex: 
       <ActionButton
         scope="application"
         size="xs"
-        unavailable={obstacle(summary, vertex)}
+        unavailable={unavailable}
         loading={sampling.isPending}
         onClick={() => sampling.mutate()}
       >
@@ -60,6 +76,8 @@ export function SamplePanel({ summary, vertex }: { summary: JobSummary; vertex: 
       actions={actions}
       flush
     >
+      {eager && unavailable && !sample && <Empty title="No sample">{unavailable}</Empty>}
+      {sampling.isPending && <Empty title="Waiting for rows" />}
       {sampling.error && <ErrorAlert title="Cannot sample rows" error={sampling.error} />}
       {sample && <Sample sample={sample} />}
     </Panel>
@@ -99,7 +117,11 @@ function Rows({ sample: { columns, rows } }: { sample: OperatorSample }) {
           <Table.Tr key={row}>
             <Table.Td>{CHANGE_SYMBOLS[kind]}</Table.Td>
             {values.map(({ text }, column) => (
-              <Table.Td key={column} className={isNumeric(columns[column]) ? "numeric" : "prewrap"}>
+              <Table.Td
+                key={column}
+                className={isNumeric(columns[column]) ? "numeric" : "prewrap"}
+                miw={`calc(${Math.min(text?.length ?? 4, UNWRAPPED_CHARACTERS)}ch + 2.25rem)`}
+              >
                 {text ?? <i>NULL</i>}
               </Table.Td>
             ))}

@@ -18,6 +18,9 @@ export interface Load {
   backpressured: number;
   recordsIn: number;
   recordsOut: number;
+  /** Of a source whose connector reports them: the highest lag, and the sum of unread records. */
+  lagMs?: number;
+  unread?: number;
 }
 
 export interface Vertex {
@@ -67,12 +70,16 @@ export function verticesOf(job: GetJobResponse): Vertex[] {
 
 function loadOf(activity: SubtaskActivity[]): Load | undefined {
   if (activity.length === 0) return undefined;
+  const lags = activity.flatMap((it) => it.behindMs ?? []).map(Number);
+  const unread = activity.flatMap((it) => it.pendingRecords ?? []).map(Number);
   return {
     busy: max(activity.map((it) => it.busy)),
     externalWait: max(activity.map((it) => it.externalWait)),
     backpressured: max(activity.map((it) => it.backpressured)),
     recordsIn: sum(activity.map((it) => it.recordsInPerSecond)),
     recordsOut: sum(activity.map((it) => it.recordsOutPerSecond)),
+    lagMs: lags.length > 0 ? max(lags) : undefined,
+    unread: unread.length > 0 ? sum(unread) : undefined,
   };
 }
 

@@ -1,10 +1,10 @@
 import { SegmentedControl } from "@mantine/core";
 import { api } from "../api/clients";
 import { usePoll } from "../api/usePoll";
+import { Chart, type ChartMarker, type ChartSeries } from "../components/Chart";
 import { DURATION_TICKS, WHOLE_TICKS } from "../components/chartOptions";
 import { Panel } from "../components/Panel";
 import { Empty } from "../components/states";
-import { TimeChart, type ChartMarker, type ChartSeries } from "../components/TimeChart";
 import { formatCompact, formatCount, formatDuration, formatRate, formatShare } from "../format";
 import type { GetMetricHistoryResponse, MetricSample } from "../gen/weir/v1/monitor_pb";
 import { useUrlState } from "../useUrlState";
@@ -95,7 +95,7 @@ function HistoryChart({ title, history, lines, markers, height }: HistoryChartPr
   const start = Math.max(end - history.windowMs, Math.min(times[0] ?? end, end - MIN_RANGE_MS));
   return (
     <Panel title={title}>
-      <TimeChart label={title} range={[start, end]} {...{ times, series, markers, height }} />
+      <Chart label={title} range={[start, end]} positions={times} {...{ series, markers, height }} />
     </Panel>
   );
 }
@@ -110,15 +110,7 @@ export function NoMetrics() {
   );
 }
 
-export function LagChart({
-  history,
-  objectiveMs,
-  height,
-}: {
-  history: History;
-  objectiveMs?: number;
-  height?: number;
-}) {
+export function LagChart({ history, objectiveMs }: { history: History; objectiveMs?: number }) {
   const lines: Line[] = [
     {
       label: "Lag",
@@ -127,16 +119,6 @@ export function LagChart({
       softMax: 1000,
       ticks: DURATION_TICKS,
       read: (it) => it.lagMs,
-    },
-    {
-      label: "Parallelism",
-      color: "grape",
-      format: formatCount,
-      step: true,
-      right: true,
-      softMax: 4,
-      ticks: WHOLE_TICKS,
-      read: (it) => it.parallelism,
     },
   ];
   if (objectiveMs) {
@@ -152,7 +134,23 @@ export function LagChart({
     time: Number(timeMs),
     label: from === to ? "hold" : `${from} → ${to}`,
   }));
-  return <HistoryChart title="Lag and parallelism" {...{ history, lines, markers, height }} />;
+  return <HistoryChart title="Lag" {...{ history, lines, markers }} />;
+}
+
+const PARALLELISM: Line[] = [
+  {
+    label: "Parallelism",
+    color: "grape",
+    format: formatCount,
+    step: true,
+    softMax: 4,
+    ticks: WHOLE_TICKS,
+    read: (it) => it.parallelism,
+  },
+];
+
+export function ParallelismChart({ history }: { history: History }) {
+  return <HistoryChart title="Parallelism" history={history} lines={PARALLELISM} height={120} />;
 }
 
 const THROUGHPUT: Line[] = [

@@ -5,7 +5,7 @@ import { Prose } from "../../components/Prose";
 import { Empty, QueryState } from "../../components/states";
 import { formatDuration, formatTime } from "../../format";
 import type { ScalingDecision } from "../../gen/weir/v1/monitor_pb";
-import { LagChart, NoMetrics, useMetricHistory } from "../../metrics/charts";
+import { LagChart, NoMetrics, ParallelismChart, useMetricHistory } from "../../metrics/charts";
 import { applicationPath, deployPath } from "../../paths";
 import { scalingPolicy } from "../spec";
 import type { DetailProps } from "./OverviewTab";
@@ -35,7 +35,10 @@ export function AutoscalingTab({ application: { name }, detail }: DetailProps) {
         {(history) => (
           <>
             {history.samples.length ? (
-              <LagChart history={history} objectiveMs={maxLagMs} height={260} />
+              <>
+                <LagChart history={history} objectiveMs={maxLagMs} />
+                <ParallelismChart history={history} />
+              </>
             ) : (
               <NoMetrics />
             )}

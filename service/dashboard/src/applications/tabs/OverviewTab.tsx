@@ -16,6 +16,7 @@ import { applicationPath, jobPath } from "../../paths";
 import { scalingPolicy } from "../spec";
 import { isStopped, needsAttention } from "../status";
 import { Configuration } from "./Configuration";
+import { Pipeline } from "./Pipeline";
 
 export interface DetailProps {
   application: ApplicationSummary;
@@ -29,6 +30,7 @@ export function OverviewTab({ application, detail }: DetailProps) {
   return (
     <Stack>
       <Figures application={application} detail={detail} latest={latest} />
+      <Pipeline job={detail.job} lagMs={application.lagMs} />
       <RowProblems problems={detail.job?.rowProblems ?? []} />
       <MetricCharts subject={subject} />
       <SimpleGrid cols={{ base: 1, md: 2 }}>

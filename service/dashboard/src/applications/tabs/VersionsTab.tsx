@@ -2,8 +2,6 @@ import { Badge, Button, Grid, NavLink, Stack, Text } from "@mantine/core";
 import { CodeIcon, UndoIcon } from "@primer/octicons-react";
 import { lazy, Suspense } from "react";
 import { Link } from "react-router";
-import { api } from "../../api/clients";
-import { usePoll } from "../../api/usePoll";
 import { ActionButton } from "../../components/ActionButton";
 import { Facts } from "../../components/Facts";
 import { Panel } from "../../components/Panel";
@@ -14,8 +12,9 @@ import { Program_Kind } from "../../gen/weir/v1/hosted_pb";
 import { editSqlPath } from "../../paths";
 import { useUrlState } from "../../useUrlState";
 import type { Action } from "../actions/action";
-import { useHistory } from "../queries";
+import { useCode, useHistory } from "../queries";
 import { Configuration } from "./Configuration";
+import { VersionChanges } from "./VersionChanges";
 
 const CodeEditor = lazy(async () => ({ default: (await import("../../sql/CodeEditor")).CodeEditor }));
 
@@ -53,7 +52,9 @@ export function VersionsTab({ application, onAction }: VersionsTabProps) {
               </Panel>
             </Grid.Col>
             <Grid.Col span={{ base: 12, sm: 8, lg: 9 }}>
-              {selected && <Version application={application} version={selected} onAction={onAction} />}
+              {selected && (
+                <Version application={application} version={selected} versions={versions} onAction={onAction} />
+              )}
             </Grid.Col>
           </Grid>
         );
@@ -66,7 +67,12 @@ function describeOrigin({ createdMs, createdBy, copyOf }: ApplicationVersion): s
   return [formatTime(createdMs), createdBy, copyOf > 0 && `copy of version ${copyOf}`].filter(Boolean).join(" · ");
 }
 
-function Version({ application, version, onAction }: VersionsTabProps & { version: ApplicationVersion }) {
+interface VersionProps extends VersionsTabProps {
+  version: ApplicationVersion;
+  versions: ApplicationVersion[];
+}
+
+function Version({ application, version, versions, onAction }: VersionProps) {
   const current = version.number === application.version;
   const rollBack = !current && (
     <ActionButton
@@ -88,6 +94,7 @@ function Version({ application, version, onAction }: VersionsTabProps & { versio
       <Panel title={`Version ${version.number}`} actions={rollBack}>
         <Configuration version={version} />
       </Panel>
+      <VersionChanges application={application} version={version} versions={versions} />
       <Panel title="Code" actions={edit}>
         <Code key={version.number} name={application.name} version={version} />
       </Panel>
@@ -96,11 +103,7 @@ function Version({ application, version, onAction }: VersionsTabProps & { versio
 }
 
 function Code({ name, version }: { name: string; version: ApplicationVersion }) {
-  const query = usePoll(
-    ["version code", name, String(version.number), version.codeSha256],
-    (options) => api.applications.getCode({ name, version: version.number }, options),
-    { intervalMs: false },
-  );
+  const query = useCode(name, version);
   if (!version.codeSha256) return <Text size="sm">This version has no code.</Text>;
   const file: [string, string | undefined][] = [
     ["File", version.code?.file?.name ?? version.spec?.code],

@@ -6,6 +6,7 @@ import {
   BaseEdge,
   Controls,
   MarkerType,
+  Position,
   ReactFlow,
   useReactFlow,
   type EdgeProps,
@@ -16,23 +17,44 @@ import { enumLabel } from "../../format";
 import { Partitioning } from "../../gen/weir/v1/graph_pb";
 import classes from "./JobGraph.module.css";
 import { curveThrough, layOut, type RoutedEdge, type Topology } from "./layout";
-import { GraphContext, VertexNode, type GraphContent } from "./VertexNode";
+import { GraphContext, nodeHeight, VertexNode, type GraphContent } from "./VertexNode";
 
 const NODE_TYPES = { vertex: VertexNode };
 const EDGE_TYPES = { routed: RoutedEdgeView };
 const EDGE_OPTIONS = { markerEnd: { type: MarkerType.ArrowClosed, width: 16, height: 16 } };
-const FIT: FitViewOptions = { maxZoom: 1, padding: "28px" };
+const PADDING = 28;
+const FIT: FitViewOptions = { maxZoom: 1, padding: `${PADDING}px` };
+const MAX_HEIGHT = 760;
+/** In less room than this, the graph runs from top to bottom. */
+const NARROW_PX = 640;
+const MIN_READABLE_ZOOM = 0.55;
 
 export function JobGraph(content: GraphContent) {
-  const colorMode = useComputedColorScheme();
   const { ref, width } = useElementSize<HTMLDivElement>();
-  const topology = JSON.stringify(topologyOf(content));
-  const { nodes, edges, height } = useMemo(() => layOut(JSON.parse(topology) as Topology), [topology]);
   return (
-    <div ref={ref} className={classes.graph} style={{ height: Math.min(height + 72, 760) }}>
+    <div ref={ref} className={classes.graph}>
+      {width > 0 && <Canvas content={content} width={width} />}
+    </div>
+  );
+}
+
+function Canvas({ content, width }: { content: GraphContent; width: number }) {
+  const colorMode = useComputedColorScheme();
+  const vertical = width < NARROW_PX;
+  const topology = JSON.stringify(topologyOf(content));
+  const { nodes, edges, ...size } = useMemo(
+    () => layOut(JSON.parse(topology) as Topology, vertical),
+    [topology, vertical],
+  );
+  const zoom = Math.min((width - 2 * PADDING) / size.width, 1);
+  // A phone shows the whole graph if it can, so that a swipe scrolls the page instead of moving the graph.
+  const fixed = vertical && zoom >= MIN_READABLE_ZOOM;
+  const height = fixed ? size.height * zoom + 2 * PADDING : Math.min(size.height + 72, MAX_HEIGHT);
+  return (
+    <div data-fixed={fixed || undefined} style={{ height }}>
       <GraphContext value={content}>
         <ReactFlow
-          key={topology}
+          key={`${vertical}/${topology}`}
           defaultNodes={nodes}
           defaultEdges={edges}
           nodeTypes={NODE_TYPES}
@@ -49,11 +71,14 @@ export function JobGraph(content: GraphContent) {
           elementsSelectable={false}
           deleteKeyCode={null}
           panActivationKeyCode={null}
+          panOnDrag={!fixed}
+          zoomOnPinch={!fixed}
+          zoomOnDoubleClick={!fixed}
           zoomOnScroll={false}
           preventScrolling={false}
         >
           <Background gap={20} />
-          <Controls showInteractive={false} fitViewOptions={FIT} />
+          {!fixed && <Controls showInteractive={false} fitViewOptions={FIT} orientation="horizontal" />}
           <FitOnResize width={width} />
         </ReactFlow>
       </GraphContext>
@@ -61,9 +86,10 @@ export function JobGraph(content: GraphContent) {
   );
 }
 
-function topologyOf({ vertices }: GraphContent): Topology {
+function topologyOf({ vertices, ended }: GraphContent): Topology {
   return vertices.map(({ info }) => ({
     id: info.id,
+    height: nodeHeight(info, ended),
     inputs: info.inputs.map((input) => ({
       from: input.vertexId,
       label: input.deadLetters ? "Dead letters" : enumLabel(Partitioning[input.partitioning]),
@@ -77,8 +103,17 @@ function FitOnResize({ width }: { width: number }) {
   return null;
 }
 
-function RoutedEdgeView({ sourceX, sourceY, targetX, targetY, markerEnd, data }: EdgeProps<RoutedEdge>) {
-  const path = curveThrough([{ x: sourceX, y: sourceY }, ...(data?.bends ?? []), { x: targetX, y: targetY }]);
+function RoutedEdgeView({
+  sourceX,
+  sourceY,
+  sourcePosition,
+  targetX,
+  targetY,
+  markerEnd,
+  data,
+}: EdgeProps<RoutedEdge>) {
+  const points = [{ x: sourceX, y: sourceY }, ...(data?.bends ?? []), { x: targetX, y: targetY }];
+  const path = curveThrough(points, sourcePosition === Position.Bottom);
   return (
     <BaseEdge
       path={path}

@@ -1,5 +1,5 @@
 import { Alert, Button, Checkbox, Group, Stack, Text } from "@mantine/core";
-import { AlertIcon, InfoIcon } from "@primer/octicons-react";
+import { InfoIcon } from "@primer/octicons-react";
 import { useMutation } from "@tanstack/react-query";
 import { useState, type ReactNode } from "react";
 import { Link } from "react-router";
@@ -140,13 +140,8 @@ function Confirmation({
       onDone={onDone}
       onClose={onBack}
     >
-      {cautions.map((caution) => (
-        <Alert key={caution} color="orange" py="xs" icon={<AlertIcon />}>
-          {caution}
-        </Alert>
-      ))}
       <FocusOnEntry>
-        <ChangePreview request={request} response={preview} onBackfill={onBackfill} />
+        <ChangePreview request={request} response={preview} cautions={cautions} onBackfill={onBackfill} />
       </FocusOnEntry>
       {losesState && (
         <Checkbox

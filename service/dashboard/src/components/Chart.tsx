@@ -8,14 +8,14 @@ import { chartOptions, type ChartContent } from "./chartOptions";
 
 export type { ChartMarker, ChartSeries } from "./chartOptions";
 
-interface TimeChartProps extends ChartContent {
+interface ChartProps extends ChartContent {
   label: string;
   height?: number;
 }
 
-/** A line chart. Its legend shows the values under the pointer, or else the latest ones. */
-export function TimeChart({ label, height = 180, ...content }: TimeChartProps) {
-  const { times, series } = content;
+/** A line or bar chart. Its legend shows the values under the pointer, or else the latest ones. */
+export function Chart({ label, height = 180, ...content }: ChartProps) {
+  const { positions, series, categories } = content;
   const { ref: container, width } = useElementSize<HTMLDivElement>();
   const theme = useMantineTheme();
   const dark = useComputedColorScheme() === "dark";
@@ -36,7 +36,7 @@ export function TimeChart({ label, height = 180, ...content }: TimeChartProps) {
   useEffect(() => {
     latest.current = content;
   });
-  const labels = series.map((line) => line.label).join();
+  const labels = JSON.stringify([categories !== undefined, ...series.map((line) => line.label)]);
   useEffect(() => {
     if (!target.current || width === 0) return;
     plot.current = create(target.current);
@@ -45,23 +45,23 @@ export function TimeChart({ label, height = 180, ...content }: TimeChartProps) {
       plot.current = null;
     };
   }, [width, height, dark, labels]);
-  useEffect(() => plot.current?.setData(plotData({ times, series })), [times, series]);
+  useEffect(() => plot.current?.setData(plotData({ positions, series })), [positions, series]);
 
-  const index = hovered ?? times.length - 1;
-  const time = times[index] ?? 0;
+  const index = hovered ?? positions.length - 1;
+  const time = positions[index] ?? 0;
   return (
     <div ref={container} role="figure" aria-label={label}>
       <Group gap="md" mb={6} style={{ rowGap: 0 }}>
-        {series.map((line) => (
-          <Group key={line.label} gap={6} wrap="nowrap" fz="xs">
+        {series.map((line, at) => (
+          <Group key={at} gap={6} wrap="nowrap" fz="xs">
             <span className="dot" style={{ color: color(line.color) }} />
             <Text span inherit c="dimmed">
-              {line.label}
+              {categories ? `${line.label} of ${categories[index] ?? ""}` : line.label}
             </Text>
             <b>{line.format(line.values[index] ?? null)}</b>
           </Group>
         ))}
-        {hovered !== null && (
+        {hovered !== null && !categories && (
           <Text size="xs" c="dimmed" ml="auto" lh={1} title={formatTime(time)}>
             {formatClock(time)}
           </Text>
@@ -72,6 +72,6 @@ export function TimeChart({ label, height = 180, ...content }: TimeChartProps) {
   );
 }
 
-function plotData({ times, series }: ChartContent): uPlot.AlignedData {
-  return [times, ...series.map((line) => line.values)];
+function plotData({ positions, series }: ChartContent): uPlot.AlignedData {
+  return [positions, ...series.map((line) => line.values)];
 }
