@@ -25,6 +25,85 @@ test("underlines an error at its position, shows the plan and keeps the draft", 
   await expect(editor.text).toContainText("SELECT '😀', COUNT(*)  FROM clicks;");
 });
 
+test("keeps named drafts, starting with the single draft of earlier releases", async ({ page, weir }) => {
+  const editor = await Editor.open(page);
+  const { name: user } = await (await fetch(`${weir.url}/auth/session`)).json();
+  const key = `weir.sql.draft:${JSON.stringify([user, ""])}`;
+  const stored = JSON.stringify({ sql: "SELECT 'old'", properties: [], version: 0 });
+  await page.evaluate(([key, stored]) => localStorage.setItem(key, stored), [key, stored]);
+  await page.reload();
+  await expect(editor.text).toHaveText("SELECT 'old'");
+  const dialog = page.getByRole("dialog");
+  const choose = async (item: string) => {
+    await page.getByRole("button", { name: /^Drafts/ }).click();
+    await page.getByRole("menuitem", { name: item }).click();
+  };
+
+  await choose("New draft");
+  await dialog.getByLabel("Name").fill("Draft 1");
+  await expect(editor.button("Save")).toBeDisabled();
+  await dialog.getByLabel("Name").fill("Fraud");
+  await editor.button("Save").click();
+  await expect(editor.text).not.toContainText("old");
+  await editor.write("SELECT 'new'");
+  await choose("Rename");
+  await dialog.getByLabel("Name").fill(HTML);
+  await editor.button("Save").click();
+  await page.reload();
+  await expect(editor.button(`Drafts: ${HTML}`)).toBeVisible();
+  await expect(editor.text).toHaveText("SELECT 'new'");
+  await choose("Draft 1");
+  await expect(editor.text).toHaveText("SELECT 'old'");
+
+  const other = await Editor.open(await page.context().newPage());
+  await other.button("Drafts: Draft 1").click();
+  await other.page.getByRole("menuitem", { name: HTML }).click();
+  await expect(other.text).toHaveText("SELECT 'new'");
+  await other.write("SELECT 'from another tab'");
+  await other.page.close();
+
+  await choose("Delete");
+  await editor.button("Delete").click();
+  await expect(editor.text).toHaveText("SELECT 'from another tab'");
+  expect(await page.evaluate((key) => localStorage.getItem(key), key)).toBeNull();
+});
+
+test("changes the shared catalog only when the user publishes", async ({ page, weir }) => {
+  const shared = async () => JSON.stringify((await weir.rpc("CatalogService/GetCatalog")).entries ?? []);
+  const view = (n: number) => `CREATE VIEW answers AS SELECT ${n} AS n;`;
+  const editor = await Editor.open(page);
+  const dialog = page.getByRole("dialog");
+  const script = `${CLICKS}\nCREATE TABLE own (n INT) WITH ('connector' = 'datagen');\n${view(41)}\nSELECT n FROM answers;`;
+  await editor.run(script);
+  await expect.poll(() => editor.cells()).toEqual([["41"]]);
+  expect(await shared()).toBe("[]");
+
+  await editor.button("Publish").click();
+  await dialog.getByLabel("CREATE TABLE own").uncheck();
+  await dialog.getByRole("button", { name: "Publish" }).click();
+  await expect(dialog).toBeHidden();
+  expect(await shared()).toContain("SELECT 41");
+  expect(await shared()).not.toMatch(/own|clicks/);
+
+  await editor.run("DROP VIEW answers;\nSELECT 1;");
+  await expect.poll(() => editor.cells()).toEqual([["1"]]);
+  await editor.publish(view(42));
+  await expect(dialog).toContainText("has a different view");
+  await editor.button("Done").click();
+  await editor.write(`${CLICKS}\nCREATE VIEW answers AS SELECT user_id FROM clicks;`);
+  await editor.button("Publish").click();
+  await expect(dialog.getByRole("alert", { name: "Cannot publish" })).toContainText("clicks");
+  await expect(dialog.getByRole("button", { name: "Publish" })).toBeDisabled();
+  await page.keyboard.press("Escape");
+  expect(await shared()).toContain("SELECT 41");
+
+  await editor.publish(view(42), { replace: true });
+  await expect(dialog).toBeHidden();
+  expect(await shared()).toContain("SELECT 42");
+  await editor.publish("DROP VIEW answers;");
+  await expect.poll(shared).toBe("[]");
+});
+
 test("completes names, and browses the catalog", async ({ page }) => {
   const editor = await Editor.open(page);
   await editor.write(`${CLICKS}\nSELECT * FROM clicks WHERE `);
@@ -33,9 +112,9 @@ test("completes names, and browses the catalog", async ({ page }) => {
   await expect(editor.text).toContainText("WHERE page_url");
 
   const table = `\`${HTML}\``;
-  await editor.run(`CREATE TABLE ${table} (\`<b>id</b>\` INT) WITH (
+  await editor.publish(`CREATE TABLE ${table} (\`<b>id</b>\` INT) WITH (
     'connector' = 'datagen', 'fields.<b>id</b>.min' = '7', 'fields.<b>id</b>.max' = '7', 'number-of-rows' = '2')`);
-  await expect(page.getByRole("table", { name: "Statements" })).toContainText("Finished");
+  await expect(page.getByText("The shared catalog is updated.")).toBeVisible();
   await editor.write(" ");
   await page.reload();
   const catalog = page.getByRole("region", { name: "Catalog" });
@@ -50,7 +129,7 @@ test("completes names, and browses the catalog", async ({ page }) => {
   await editor.button("Catalog").click();
   await expect(catalog).toContainText(HTML);
 
-  await editor.run(`DROP TABLE ${table}`);
+  await editor.publish(`DROP TABLE ${table}`);
   await expect(catalog).not.toContainText(HTML);
 });
 
@@ -62,7 +141,7 @@ test("runs a selection in the session, and restores a session that has ended", a
   expectedFailures.push(/GetSession/);
   const editor = await Editor.open(page);
   const executed = page.waitForRequest(/ExecuteStatement/);
-  await editor.run("CREATE TEMPORARY VIEW numbers AS SELECT 21 AS n;\nSELECT n FROM numbers;");
+  await editor.run("CREATE VIEW numbers AS SELECT 21 AS n;\nSELECT n FROM numbers;");
   await expect.poll(() => editor.cells()).toEqual([["21"]]);
   await expect(editor.button("Cancel")).toBeDisabled();
 

@@ -39,6 +39,15 @@ export class Editor {
     for (const key of ["ControlOrMeta+End", "Shift+Home", "ControlOrMeta+Enter"]) await this.text.press(key);
   }
 
+  /** Publishes all definitions of the script to the shared catalog. */
+  async publish(sql: string, { replace = false } = {}) {
+    await this.write(sql);
+    await this.button("Publish").click();
+    const dialog = this.page.getByRole("dialog");
+    await dialog.getByLabel("Replace shared tables").setChecked(replace);
+    await dialog.getByRole("button", { name: "Publish" }).click();
+  }
+
   /** The values of the rows in view. */
   cells(): Promise<string[][]> {
     return this.rows.evaluateAll((rows) =>

@@ -40,6 +40,27 @@ test("shows the live rows of the starter example, and leaves no query running", 
   }
 });
 
+test("charts a running result as bars, and a result with times as lines", async ({ page }) => {
+  const editor = await Editor.open(page);
+  const chart = page.getByRole("figure", { name: "Chart of the result" });
+  await editor.button("Run").click();
+  await page.getByText("Chart", { exact: true }).click();
+  await expect(chart).toHaveText(/^revenue of \w+[\d.,]+$/);
+  await page.getByRole("combobox", { name: "Y axis" }).selectOption("orders");
+  const orders = async () => Number(await chart.locator("b").innerText());
+  await expect.poll(orders).toBeGreaterThan((await orders()) + 5);
+  await expect(chart.locator("canvas")).toBeVisible();
+
+  await editor.run(`SELECT * FROM (VALUES
+    (TIMESTAMP '2026-01-01 12:01:00', 'north', -2.5), (TIMESTAMP '2026-01-01 12:01:00', 'south', 7.0),
+    (TIMESTAMP '2026-01-01 12:00:00', 'north', 1.0)) AS sales (ts, shop, total)`);
+  await expect(editor.rows).toHaveCount(3);
+  await page.getByText("Chart", { exact: true }).click();
+  await expect(chart).toHaveText("north-2.5south7");
+  await chart.locator(".u-over").hover({ position: { x: 2, y: 20 } });
+  await expect(chart).toHaveText("north1south–12:00:00");
+});
+
 test("shows and downloads values exactly", async ({ page }) => {
   const editor = await Editor.open(page);
   await editor.run(`SELECT 9007199254740993 AS big, CAST('12345678901234567890.10' AS DECIMAL(22, 2)) AS price,

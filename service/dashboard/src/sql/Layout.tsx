@@ -7,11 +7,13 @@ interface LayoutProps {
   toolbar: ReactNode;
   editor: ReactNode;
   output: ReactNode;
+  /** The output's controls need more rows, so it starts with more room. */
+  narrow: boolean;
   onRun: () => void;
 }
 
 /** The editor's resizable panes, in all of which Ctrl+Enter runs the SQL. */
-export function Layout({ catalog, toolbar, editor, output, onRun }: LayoutProps) {
+export function Layout({ catalog, toolbar, editor, output, narrow, onRun }: LayoutProps) {
   const onKeyDown = (event: KeyboardEvent) => {
     if (event.key !== "Enter" || !(event.ctrlKey || event.metaKey) || event.repeat) return;
     event.preventDefault();
@@ -32,7 +34,7 @@ export function Layout({ catalog, toolbar, editor, output, onRun }: LayoutProps)
           <div className={classes.column}>
             {toolbar}
             <Group orientation="vertical" className={classes.panes}>
-              <Panel id="editor" defaultSize="52%" minSize={80}>
+              <Panel id="editor" defaultSize={narrow ? "35%" : "52%"} minSize={80}>
                 {editor}
               </Panel>
               <Separator className={classes.separator} aria-label="Resize the editor" />

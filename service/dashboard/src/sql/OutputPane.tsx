@@ -49,7 +49,7 @@ export function OutputPane({ runner, check, checkError, problems, tests, tab, on
   const unchecked = checkError && <ErrorAlert title="Cannot check the script" error={checkError} />;
   return (
     <Tabs value={active} onChange={onTab} keepMounted={false} className={classes.column}>
-      <Tabs.List aria-label="Output">
+      <Tabs.List aria-label="Output" className={classes.oneRow}>
         <Tabs.Tab value="result">Result</Tabs.Tab>
         <Tabs.Tab value="statements" rightSection={count(statements.length, warned ? "orange" : "gray")}>
           Statements

@@ -4,14 +4,18 @@ import { useDocumentTitle } from "@mantine/hooks";
 import { Link, useSearchParams } from "react-router";
 import { api } from "../api/clients";
 import { usePoll } from "../api/usePoll";
+import { useSession } from "../auth/session";
 import { Empty, Loading, QueryState } from "../components/states";
 import { Program_Kind } from "../gen/weir/v1/hosted_pb";
-import type { Draft } from "./draft";
+import { draftKey, type Draft } from "./draft";
+import { DraftMenu } from "./drafts/DraftMenu";
+import { FIRST_DRAFT, useDrafts } from "./drafts/useDrafts";
 import { STARTER } from "./examples";
 import { fromGroups } from "./properties";
 import { Workspace } from "./Workspace";
 
-const SCRATCH: Draft = { sql: STARTER, properties: [], version: 0 };
+const EMPTY: Draft = { sql: "", properties: [], version: 0 };
+const EXAMPLE: Draft = { ...EMPTY, sql: STARTER };
 
 export default function SqlPage() {
   const application = useSearchParams()[0].get("application") ?? "";
@@ -19,20 +23,32 @@ export default function SqlPage() {
   return (
     <>
       <VisuallyHidden component="h1">SQL editor</VisuallyHidden>
-      {application ? (
-        <ApplicationSql key={application} name={application} />
-      ) : (
-        <Workspace application="" base={SCRATCH} />
-      )}
+      {application ? <ApplicationSql key={application} name={application} /> : <NamedDrafts />}
     </>
   );
 }
 
+function NamedDrafts() {
+  const drafts = useDrafts();
+  const { current, storageKey } = drafts;
+  const base = current.id === FIRST_DRAFT.id ? EXAMPLE : EMPTY;
+  return (
+    <Workspace
+      key={storageKey}
+      application=""
+      storageKey={storageKey}
+      base={base}
+      drafts={<DraftMenu drafts={drafts} />}
+    />
+  );
+}
+
 function ApplicationSql({ name }: { name: string }) {
+  const storageKey = draftKey(useSession().name, name);
   const query = usePoll(["sql", "application", name], (options) => readSql(name, options), { intervalMs: false });
   // An edit must not start from a cached version.
   if (!query.isFetchedAfterMount) return <Loading />;
-  if (query.data) return <Workspace application={name} base={query.data} />;
+  if (query.data) return <Workspace application={name} storageKey={storageKey} base={query.data} />;
   const unavailable = (title: string) => (
     <Empty
       title={title}

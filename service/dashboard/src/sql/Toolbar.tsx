@@ -11,6 +11,8 @@ interface ToolbarProps {
   running: boolean;
   hasSelection: boolean;
   hasInsert: boolean;
+  /** The script has a statement that can change the shared catalog. */
+  hasDefinition: boolean;
   catalogOpen: boolean;
   propertyCount: number;
   onRun: () => void;
@@ -20,6 +22,7 @@ interface ToolbarProps {
   onExample: (sql: string) => void;
   onInfer: () => void;
   onProperties: () => void;
+  onPublish: () => void;
   onDeploy: () => void;
   /** The state of the draft. */
   children: ReactNode;
@@ -40,7 +43,7 @@ export function Toolbar(props: ToolbarProps) {
           <SidebarExpandIcon />
         </ActionIcon>
       </Tooltip>
-      <Tooltip label="Shows rows, and writes to no sink (Ctrl+Enter)" position="bottom" openDelay={500}>
+      <Tooltip label="Shows rows, and changes no sink or shared table (Ctrl+Enter)" position="bottom" openDelay={500}>
         <Button size="xs" leftSection={<PlayIcon />} aria-keyshortcuts="Control+Enter Meta+Enter" onClick={props.onRun}>
           {hasSelection ? "Run selection" : "Run"}
         </Button>
@@ -73,6 +76,11 @@ export function Toolbar(props: ToolbarProps) {
       <Button size="xs" variant="default" onClick={props.onProperties}>
         Properties{propertyCount > 0 && ` (${propertyCount})`}
       </Button>
+      {props.hasDefinition && (
+        <ActionButton scope="cluster" size="xs" onClick={props.onPublish}>
+          Publish
+        </ActionButton>
+      )}
       {props.hasInsert && (
         <ActionButton scope="cluster" size="xs" onClick={props.onSubmit}>
           Submit job

@@ -1,6 +1,6 @@
 import { setDiagnostics } from "@codemirror/lint";
 import { placeholder, type EditorView } from "@codemirror/view";
-import { useEffect, useMemo, useState, useSyncExternalStore } from "react";
+import { useEffect, useMemo, useState, useSyncExternalStore, type ReactNode } from "react";
 import { CatalogBrowser } from "./catalog/CatalogBrowser";
 import { CodeEditor } from "./CodeEditor";
 import { editorCommands, isInsert } from "./commands";
@@ -14,7 +14,9 @@ import { InferDialog } from "./InferDialog";
 import { Layout } from "./Layout";
 import { OutputPane } from "./OutputPane";
 import { problemsOf } from "./problems";
-import { toRunGroups } from "./properties";
+import { toGroups } from "./properties";
+import { isPublishable } from "./publish/publication";
+import { PublishDialog } from "./publish/PublishDialog";
 import type { RunRequest } from "./run/Runner";
 import { useRunner } from "./run/useRunner";
 import { TestsPanel } from "./tests/TestsPanel";
@@ -29,30 +31,34 @@ const NARROW_PX = 768;
 interface WorkspaceProps {
   /** The application that is being edited, or empty. */
   application: string;
-  /** Its latest version, or the starter example. */
+  /** Where the browser keeps the draft. */
+  storageKey: string;
+  /** The application's latest version, or what a new draft starts with. */
   base: Draft;
+  /** Chooses among the named drafts. */
+  drafts?: ReactNode;
 }
 
-export function Workspace({ application, base }: WorkspaceProps) {
-  const { draft, initialSql, modified, stored, update } = useDraft(application, base);
+export function Workspace({ application, storageKey, base, drafts }: WorkspaceProps) {
+  const { draft, initialSql, modified, stored, update } = useDraft(storageKey, base);
   const { properties } = draft;
   const [view, setView] = useState<EditorView>();
   const [hasSelection, setHasSelection] = useState(false);
-  const [catalogOpen, setCatalogOpen] = useState(() => window.innerWidth >= NARROW_PX);
+  const [narrow] = useState(() => window.innerWidth < NARROW_PX);
+  const [catalogOpen, setCatalogOpen] = useState(!narrow);
   const [tab, setTab] = useState<string | null>(null);
-  const [dialog, setDialog] = useState<"infer" | "properties" | "deploy" | Question>();
+  const [dialog, setDialog] = useState<"infer" | "properties" | "publish" | "deploy" | Question>();
   const closeDialog = () => setDialog(undefined);
 
   const runner = useRunner();
   const running = useSyncExternalStore(runner.subscribe, () => runner.getState().running);
-  const revision = useSyncExternalStore(runner.subscribe, () => runner.getState().revision);
-  const { data: check, error: checkError } = useCheck(draft.sql, { properties, explain: tab === "plan", revision });
+  const { data: check, error: checkError } = useCheck(draft.sql, { properties, explain: tab === "plan" });
   const problems = useProblems(view, check, draft.sql);
-  const tests = useTests(application, draft);
+  const tests = useTests(application, storageKey, draft);
 
   const start = (sql: string, source: RunRequest["source"], submit = false) => {
     setTab(null);
-    runner.run({ sql, source, submit, properties: toRunGroups(properties, application) });
+    runner.run({ sql, source, submit, properties: toGroups(properties) });
   };
   const commands = editorCommands({ view, application, draft, update, start, ask: setDialog });
   const { run, submit, replace, insert, define } = commands;
@@ -62,6 +68,7 @@ export function Workspace({ application, base }: WorkspaceProps) {
       application={application}
       running={running}
       hasInsert={check?.statements.some(isInsert) ?? false}
+      hasDefinition={check?.statements.some(isPublishable) ?? false}
       hasSelection={hasSelection}
       catalogOpen={catalogOpen}
       propertyCount={properties.filter(({ key }) => key).length}
@@ -72,8 +79,10 @@ export function Workspace({ application, base }: WorkspaceProps) {
       onExample={(sql) => replace({ ...draft, sql }, "Load the example?")}
       onInfer={() => setDialog("infer")}
       onProperties={() => setDialog("properties")}
+      onPublish={() => setDialog("publish")}
       onDeploy={() => setDialog("deploy")}
     >
+      {drafts}
       <DraftStatus
         application={application}
         version={draft.version}
@@ -87,13 +96,13 @@ export function Workspace({ application, base }: WorkspaceProps) {
   return (
     <>
       <Layout
+        narrow={narrow}
         onRun={run}
         toolbar={toolbar}
         catalog={
           catalogOpen && (
             <CatalogBrowser
               statements={check?.statements ?? []}
-              revision={revision}
               onInsert={insert}
               onRun={(sql) => start(sql, "generated")}
             />
@@ -131,6 +140,7 @@ export function Workspace({ application, base }: WorkspaceProps) {
           onClose={closeDialog}
         />
       )}
+      {dialog === "publish" && <PublishDialog script={draft.sql} onClose={closeDialog} />}
       {dialog === "deploy" && (
         <DeployDialog
           application={application}

@@ -44,7 +44,7 @@ WITH ('connector' = 'print');
 INSERT INTO totals
 ${TOTALS}`;
 
-/** None of them needs an external system or changes the shared catalog. */
+/** None of them needs an external system. */
 export const EXAMPLES = [
   { title: "Running totals", sql: STARTER },
   { title: "Tumbling windows", sql: WINDOWS },

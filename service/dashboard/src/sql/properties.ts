@@ -16,9 +16,9 @@ export function toGroups(properties: Property[]): PropertyGroups {
   return Object.fromEntries([...groups].map(([group, values]) => [group, { values: Object.fromEntries(values) }]));
 }
 
-/** An application always sends a group, because a session with properties does not change the shared catalog. */
-export function toRunGroups(properties: Property[], application: string): PropertyGroups {
-  return { ...(application ? { [application]: { values: {} } } : {}), ...toGroups(properties) };
+/** Adds an empty group, because a session that has received any group keeps its definitions out of the shared catalog. */
+export function withLocalDefinitions(groups: PropertyGroups): PropertyGroups {
+  return { editor: { values: {} }, ...groups };
 }
 
 export function fromGroups(groups: PropertyGroups): Property[] {

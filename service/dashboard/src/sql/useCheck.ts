@@ -2,7 +2,7 @@ import { useDebouncedValue } from "@mantine/hooks";
 import { keepPreviousData, useQuery } from "@tanstack/react-query";
 import { api } from "../api/clients";
 import type { CheckedStatement } from "../gen/weir/v1/sql_pb";
-import { toGroups, type Property } from "./properties";
+import { toGroups, withLocalDefinitions, type Property } from "./properties";
 
 const DELAY_MS = 400;
 const RETRY_MS = 5000;
@@ -18,18 +18,16 @@ export interface Check {
 interface CheckOptions {
   properties: Property[];
   explain: boolean;
-  /** Changes when the shared catalog may have changed. */
-  revision: number;
 }
 
 /** Plans the script when the user pauses. It uses no session, because a whole script also runs in a new one. */
-export function useCheck(text: string, { properties, explain, revision }: CheckOptions) {
+export function useCheck(text: string, { properties, explain }: CheckOptions) {
   const [script] = useDebouncedValue(text, DELAY_MS);
   const [values] = useDebouncedValue(properties, DELAY_MS);
   return useQuery({
-    queryKey: ["sql", "check", script, values, explain, revision],
+    queryKey: ["sql", "check", script, values, explain],
     queryFn: async ({ signal }): Promise<Check> => {
-      const request = { script, explain, properties: toGroups(values) };
+      const request = { script, explain, properties: withLocalDefinitions(toGroups(values)) };
       const { statements } = await api.sql.checkScript(request, { signal, timeoutMs: TIMEOUT_MS });
       return { script, explained: explain, statements };
     },

@@ -1,10 +1,8 @@
 import { useEffect, useState } from "react";
-import { useSession } from "../auth/session";
-import { draftKey, isSameContent, loadDraft, saveDraft, type Draft } from "./draft";
+import { isSameContent, loadDraft, save, type Draft } from "./draft";
 
 /** The user's edits to `base`, which are stored in the browser for as long as they differ from it. */
-export function useDraft(application: string, base: Draft) {
-  const key = draftKey(useSession().name, application);
+export function useDraft(key: string, base: Draft) {
   const [edited, setEdited] = useState(() => loadDraft(key) ?? base);
   const [initialSql] = useState(edited.sql);
   const [stored, setStored] = useState(true);
@@ -12,11 +10,11 @@ export function useDraft(application: string, base: Draft) {
   const modified = !isSameContent(edited, base);
   const version = modified ? Math.min(edited.version, base.version) : base.version;
   if (version !== edited.version) setEdited({ ...edited, version });
-  useEffect(() => void saveDraft(key, modified ? edited : undefined), [key, modified, edited]);
+  useEffect(() => void save(key, modified ? edited : undefined), [key, modified, edited]);
   const update = (change: Partial<Draft>) => {
     const next = { ...edited, ...change };
     setEdited(next);
-    setStored(saveDraft(key, next));
+    setStored(save(key, next));
   };
   return { draft: edited, initialSql, modified, stored, update };
 }

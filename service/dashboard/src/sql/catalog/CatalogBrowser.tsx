@@ -13,11 +13,10 @@ const MAX_TABLES = 100;
 
 interface CatalogBrowserProps extends TableActions {
   statements: CheckedStatement[];
-  revision: number;
 }
 
-export function CatalogBrowser({ statements, revision, ...actions }: CatalogBrowserProps) {
-  const query = useCatalog(statements, revision);
+export function CatalogBrowser({ statements, ...actions }: CatalogBrowserProps) {
+  const query = useCatalog(statements);
   const [search, setSearch] = useState("");
   return (
     <section aria-label="Catalog" className={layout.column}>

@@ -20,7 +20,7 @@ export interface CatalogDatabase {
 export const quote = (...parts: string[]) => parts.map((part) => `\`${part.replaceAll("`", "``")}\``).join(".");
 
 /** The shared catalog, with the tables and views that the script would add. */
-export function useCatalog(statements: CheckedStatement[], revision: number) {
+export function useCatalog(statements: CheckedStatement[]) {
   // Editing a query leaves this text as it is, and so causes no request.
   const script = statements
     .filter(
@@ -30,7 +30,7 @@ export function useCatalog(statements: CheckedStatement[], revision: number) {
     .map(({ statement }) => `${statement?.text}\n;\n`)
     .join("");
   return useQuery({
-    queryKey: ["sql", "catalog", script, revision],
+    queryKey: ["sql", "catalog", script],
     queryFn: ({ signal }) => browse(script, signal),
     placeholderData: keepPreviousData,
     gcTime: 0,

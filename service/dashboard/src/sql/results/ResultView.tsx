@@ -9,15 +9,12 @@ import { jobPath } from "../../paths";
 import { RunBadge } from "../run/RunBadge";
 import type { StatementRun } from "../run/state";
 import classes from "../Workspace.module.css";
-import { sortRows, type SortKey } from "./cells";
+import { isNumeric, sortRows, type SortKey } from "./cells";
+import { defaultAxes } from "./chartData";
 import { download, FORMATS, type Sheet } from "./download";
 import type { Result } from "./ResultBuffer";
+import { ResultChart } from "./ResultChart";
 import { ResultGrid } from "./ResultGrid";
-
-const MODES = [
-  { value: "table", label: "Table" },
-  { value: "changelog", label: "Changelog" },
-];
 
 interface ResultViewProps {
   run: StatementRun;
@@ -35,6 +32,12 @@ export function ResultView({ run, operation, result, sink, paused, onPause, pick
   const { columns, order, updating, bounded, jobId } = operation;
   const [mode, setMode] = useState("table");
   const [sort, setSort] = useState<SortKey>();
+  const [axes, setAxes] = useState(() => defaultAxes(columns));
+  const modes = [
+    { value: "table", label: "Table" },
+    ...(updating ? [{ value: "changelog", label: "Changelog" }] : []),
+    ...(columns.some(isNumeric) ? [{ value: "chart", label: "Chart" }] : []),
+  ];
   const changelog = updating && mode === "changelog";
   const inOrderOfArrival = changelog || (!updating && !sort);
   const source = changelog ? result.changelog : result.table;
@@ -58,8 +61,8 @@ export function ResultView({ run, operation, result, sink, paused, onPause, pick
             Open job
           </Anchor>
         )}
-        {updating && (
-          <SegmentedControl size="xs" aria-label="Result mode" data={MODES} value={mode} onChange={setMode} />
+        {modes.length > 1 && (
+          <SegmentedControl size="xs" aria-label="Result mode" data={modes} value={mode} onChange={setMode} />
         )}
         {running && (
           <Button
@@ -75,6 +78,8 @@ export function ResultView({ run, operation, result, sink, paused, onPause, pick
       </Group>
       {rows.length === 0 ? (
         <NoRows running={running} waiting={operation.waiting} />
+      ) : mode === "chart" ? (
+        <ResultChart columns={columns} rows={rows} axes={axes} onAxes={setAxes} />
       ) : isDocument(operation, result) ? (
         <pre className={classes.document} tabIndex={0}>
           {rows[0]?.cells[0]}

@@ -9,7 +9,7 @@ import {
   type SqlOperation,
 } from "../../gen/weir/v1/sql_pb";
 import { hasEnded } from "../../jobs/model";
-import type { PropertyGroups } from "../properties";
+import { withLocalDefinitions, type PropertyGroups } from "../properties";
 import { Outputs } from "./outputs";
 import { retry, sleep } from "./retry";
 import type { Session, Statement } from "./Session";
@@ -29,15 +29,14 @@ export interface RunRequest {
   submit?: boolean;
 }
 
-/** Runs one script at a time, statement by statement. An external store for React. */
+/** Runs one script at a time, statement by statement, without changing the shared catalog. An external store for React. */
 export class Runner {
-  private state: RunState = { id: 0, running: false, paused: false, statements: [], revision: 0 };
+  private state: RunState = { id: 0, running: false, paused: false, statements: [] };
   private readonly listeners = new Set<() => void>();
   private readonly sessions = new SessionKeeper();
   private abort = new AbortController();
   private latest: Promise<void> = Promise.resolve();
   private paused: (() => void)[] = [];
-  private catalogTouched = false;
 
   readonly getState = () => this.state;
 
@@ -71,7 +70,8 @@ export class Runner {
     this.sessions.close();
   };
 
-  private async runScript({ sql, source, properties, submit }: RunRequest, signal: AbortSignal) {
+  private async runScript({ sql, source, submit, ...request }: RunRequest, signal: AbortSignal) {
+    const properties = withLocalDefinitions(request.properties);
     this.set({ id: this.state.id + 1, running: true, statements: [], failure: undefined, notice: undefined });
     const started: Promise<RunStatus>[] = [];
     try {
@@ -102,7 +102,6 @@ export class Runner {
       await Promise.all(started);
       const skip = (run: StatementRun): StatementRun => (run.status === "queued" ? { ...run, status: "skipped" } : run);
       this.set({ running: false, paused: false, statements: this.state.statements.map(skip) });
-      this.announceCatalog();
     }
   }
 
@@ -111,7 +110,7 @@ export class Runner {
     if (source === "script") return { session: await this.sessions.restart(signal), isEmpty: false };
     const { session, origin } = await this.sessions.resume(signal);
     if (origin === "restored") {
-      this.set({ notice: "The session had ended. A new one has its settings and its temporary tables and views." });
+      this.set({ notice: "The session had ended. A new one has its settings and definitions." });
     }
     return { session, isEmpty: origin === "new" };
   }
@@ -154,7 +153,6 @@ export class Runner {
       if (!hasOutputs && outputs.length > 0) {
         hasOutputs = true;
         this.discardOldResults();
-        this.announceCatalog();
       }
       this.update(index, { operation, outputs: hasOutputs ? outputs : undefined });
       if (operation?.sinks.length && !operation.bounded) goOn();
@@ -165,18 +163,12 @@ export class Runner {
   private async complete(statement: Statement, operation: SqlOperation, signal: AbortSignal) {
     const { kind, bounded, jobId } = operation;
     if (kind === SqlStatementKind.COMMAND) this.sessions.remember(statement);
-    if (kind === SqlStatementKind.COMMAND || kind === SqlStatementKind.INSERT) this.catalogTouched = true;
     // As in `weir sql`, later statements can read what a bounded INSERT has written.
     if (kind === SqlStatementKind.INSERT && jobId && bounded) await waitForJob(jobId, signal);
   }
 
   private wake() {
     for (const resume of this.paused.splice(0)) resume();
-  }
-
-  private announceCatalog() {
-    if (this.catalogTouched) this.set({ revision: this.state.revision + 1 });
-    this.catalogTouched = false;
   }
 
   private discardOldResults() {

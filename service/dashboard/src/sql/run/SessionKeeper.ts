@@ -1,8 +1,6 @@
 import { retry } from "./retry";
 import { Session, type Statement } from "./Session";
 
-/** Statements whose effect ends with the session, so that repeating them in a new one is safe. */
-const SESSION_SCOPED = /^(SET|RESET|USE|(CREATE(\s+OR\s+REPLACE)?|DROP)\s+TEMPORARY)\b/i;
 const MAX_REMEMBERED = 1000;
 
 /** Provides the editor's session, and rebuilds it after it has expired or the leader has changed. */
@@ -29,10 +27,8 @@ export class SessionKeeper {
     return { session, origin: current ? "restored" : "new" };
   }
 
-  /** Call it after a command has succeeded. */
+  /** Call it after a command has succeeded. Its effect ends with the session, so repeating it in a new one is safe. */
   remember(statement: Statement) {
-    // With properties, every definition is local to the session.
-    if (!SESSION_SCOPED.test(statement.text) && Object.keys(statement.properties).length === 0) return;
     this.remembered = [...this.remembered, statement].slice(-MAX_REMEMBERED);
   }
 

@@ -37,6 +37,4 @@ export interface RunState {
   /** An error that belongs to no statement. */
   failure?: Failure;
   notice?: string;
-  /** Increases when a statement may have changed the shared catalog. */
-  revision: number;
 }

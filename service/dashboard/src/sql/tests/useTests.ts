@@ -3,17 +3,15 @@ import { useMutation } from "@tanstack/react-query";
 import { useState } from "react";
 import { api } from "../../api/clients";
 import { useSession } from "../../auth/session";
-import { draftKey, type Draft } from "../draft";
+import { draftKey, testsKey, type Draft } from "../draft";
 import { toGroups } from "../properties";
 
 export type Tests = ReturnType<typeof useTests>;
 
-const testsKey = (user: string, application: string) => `${draftKey(user, application)}:tests`;
-
 /** The script's test cases and their last results. Unlike the draft, the cases stay stored after a deployment. */
-export function useTests(application: string, { sql, properties }: Draft) {
+export function useTests(application: string, storageKey: string, { sql, properties }: Draft) {
   const user = useSession().name;
-  const key = testsKey(user, application);
+  const key = testsKey(storageKey);
   const [text, setText] = useLocalStorage({ key, defaultValue: "", getInitialValueInEffect: false, sync: false });
   const [profile, setProfile] = useState("");
   const request = { name: application, profile, sql, properties: toGroups(properties), tests: text };
@@ -25,7 +23,7 @@ export function useTests(application: string, { sql, properties }: Draft) {
   /** For the application that the script has been deployed as. */
   const copyTo = (name: string) => {
     try {
-      if (text) localStorage.setItem(testsKey(user, name), JSON.stringify(text));
+      if (text) localStorage.setItem(testsKey(draftKey(user, name)), JSON.stringify(text));
     } catch {
       // The toolbar already says that the browser's storage is unavailable.
     }

@@ -1,0 +1,103 @@
+import { Button, Checkbox, Divider, Group, Stack, Text } from "@mantine/core";
+import { useQuery } from "@tanstack/react-query";
+import { useState } from "react";
+import { api } from "../../api/clients";
+import { Warnings } from "../../applications/ChangePreview";
+import { ConfirmForm, Dialog } from "../../components/ConfirmDialog";
+import { notifySuccess } from "../../components/notify";
+import { ErrorAlert, QueryState } from "../../components/states";
+import type { CheckedStatement } from "../../gen/weir/v1/sql_pb";
+import { isPublishable, publication, publish, textOf, usesProperty } from "./publication";
+
+/** Plans a script as a session without runtime properties would. It is not repeated while the dialog is open. */
+function useStatements(script: string) {
+  return useQuery({
+    queryKey: ["sql", "publish", script],
+    queryFn: async ({ signal }) => (await api.sql.checkScript({ script }, { signal, timeoutMs: 30_000 })).statements,
+    staleTime: "static",
+    gcTime: 0,
+  });
+}
+
+/** Stores the script's definitions in the shared catalog. */
+export function PublishDialog({ script, onClose }: { script: string; onClose: () => void }) {
+  const query = useStatements(script);
+  const [warnings, setWarnings] = useState<string[]>();
+  const finish = (found: string[]) => {
+    if (found.length > 0) return setWarnings(found);
+    notifySuccess("The shared catalog is updated.");
+    onClose();
+  };
+  return (
+    <Dialog title="Publish to the shared catalog" size={640} onClose={onClose}>
+      {warnings ? (
+        <Stack gap="sm">
+          <Text size="sm">
+            The statements have run, with warnings. To replace a shared definition, publish again and select “Replace”.
+          </Text>
+          <Warnings warnings={warnings} />
+          <Group justify="flex-end">
+            <Button onClick={onClose}>Done</Button>
+          </Group>
+        </Stack>
+      ) : (
+        <QueryState query={query}>
+          {(statements) => <Choice statements={statements} onDone={finish} onClose={onClose} />}
+        </QueryState>
+      )}
+    </Dialog>
+  );
+}
+
+interface ChoiceProps {
+  statements: CheckedStatement[];
+  onDone: (warnings: string[]) => void;
+  onClose: () => void;
+}
+
+function Choice({ statements, onDone, onClose }: ChoiceProps) {
+  const definitions = statements.filter(isPublishable);
+  const [chosen, setChosen] = useState(definitions.filter((definition) => !usesProperty(definition)));
+  const [replace, setReplace] = useState(false);
+  const planned = publication(statements, chosen, replace);
+  const check = useStatements(planned.map((text) => `${text}\n;\n`).join(""));
+  const error = check.error ?? check.data?.flatMap(({ error }) => (error ? new Error(error.message) : []))[0];
+  const toggle = (definition: CheckedStatement, checked: boolean) =>
+    setChosen(checked ? [...chosen, definition] : chosen.filter((other) => other !== definition));
+  return (
+    <ConfirmForm
+      confirmLabel="Publish"
+      disabled={chosen.length === 0 || !check.isSuccess || error !== undefined}
+      onConfirm={() => publish(planned)}
+      onDone={onDone}
+      onClose={onClose}
+    >
+      <Text size="sm">
+        These statements change the catalog for all users. A password in an option is stored unencrypted, so use a
+        secret reference.
+      </Text>
+      {definitions.map((definition, index) => (
+        <Checkbox
+          key={index}
+          label={
+            <Text span ff="monospace" size="xs" lineClamp={2} className="prewrap">
+              {textOf(definition).slice(0, 200).replace(/\s+/g, " ")}
+            </Text>
+          }
+          description={usesProperty(definition) && "A shared definition cannot use runtime properties."}
+          disabled={usesProperty(definition)}
+          checked={chosen.includes(definition)}
+          onChange={(event) => toggle(definition, event.currentTarget.checked)}
+        />
+      ))}
+      <Divider />
+      <Checkbox
+        label="Replace shared tables and views of the same name"
+        description="Otherwise they stay as they are. Running jobs are not affected."
+        checked={replace}
+        onChange={(event) => setReplace(event.currentTarget.checked)}
+      />
+      {error && <ErrorAlert title="Cannot publish" error={error} />}
+    </ConfirmForm>
+  );
+}
