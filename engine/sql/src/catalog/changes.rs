@@ -259,7 +259,7 @@ fn shadowed(shared: &v1::CatalogEntry) -> String {
     format!(
         "the shared catalog has a different {}; this session uses its own definition. To replace \
          the shared one, run DROP {} {} in a new `weir sql --jobmanager` session, then create it \
-         again",
+         again, or use Publish in the dashboard's editor",
         describe(shared),
         kind(shared).to_uppercase(),
         parts.join(".")
