@@ -110,7 +110,7 @@ audit:
 	tools/setup.sh lint
 	cargo deny check advisories
 
-# docs/benchmarks.md describes the benchmarks and their variables.
+# tests/bench/README.md describes the benchmarks and their variables.
 # $(call release_example,PACKAGE,NAME) builds an example and starts its command line. Selecting `weir` as well gives the
 # dependencies the features of `make build`, so Cargo reuses that build.
 release_example = $(CARGO_WEIR) --release --package $(1) --example $(2) && $(CARGO_TARGET_DIR)/release/examples/$(2)

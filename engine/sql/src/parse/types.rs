@@ -222,7 +222,7 @@ impl TypeReader<'_, '_> {
             "MAP" => self.map()?,
             "ROW" => LogicalType::Row(self.row()?),
             "VARIANT" => LogicalType::Variant,
-            "RAW" | "BITMAP" | "DESCRIPTOR" => {
+            "RAW" | "BITMAP" | "DESCRIPTOR" | "STRUCTURED" => {
                 let error = SqlError::unsupported(format!("the type {name}"));
                 return errors::refuse(error.at_location(token.span.start));
             }
