@@ -8,7 +8,7 @@ use crossbeam_utils::sync::Parker;
 use tonic::Status;
 use weir_common::secrets::redact;
 use weir_dataflow::row_problems::RowProblems;
-use weir_dataflow::{Error, Result, SourceEvent, SourceReader};
+use weir_dataflow::{Result, SourceEvent, SourceReader};
 use weir_proto::v1;
 
 use super::sampling::{Reading, with_reader};
@@ -65,12 +65,6 @@ fn summarize(
     let mut response = summary.finish();
     response.partial = !is_complete;
     if let Some(outage) = reader.outage().filter(|_| !is_complete) {
-        if response.total == 0 {
-            return Err(Error::External {
-                system: "source",
-                message: outage,
-            });
-        }
         response.warnings.push(redact(&outage).into_owned());
     }
     if undecodable > 0 {
