@@ -13,17 +13,12 @@ const DEVIATION: &str = "INSERT INTO log SELECT n FROM sales MATCH_RECOGNIZE (PA
                          MEASURES STDDEV_POP(A.amount) AS n PATTERN (A{3}) DEFINE A AS VAR_POP(A.amount) < 9)";
 
 #[test]
-fn another_argument_or_sort_key_is_not_exact() {
+fn another_column_type_is_not_exact() {
     check(
         "from now on",
         &[
-            (FIELD, ("['a']", "['b']"), ""),
-            (FIELD, ("[1]", "[2]"), ""),
-            (FIELD, ("(code)", "(code, TRUE)"), ""),
-            (CONSTANT, ("'[1]'", "'[2]'"), ""),
-            (CONSTANT, ("'[1]'", "'\"[1]\"'"), ""),
-            (LATEST, ("BY ts DESC", "BY code DESC"), ""),
-            (LATEST, (" ORDER BY ts DESC", ""), ""),
+            (COLUMN, ("v VARIANT", "v STRING"), ""),
+            (COLUMN, ("v VARIANT", "v ROW<json STRING>"), ""),
         ],
     );
 }
@@ -34,8 +29,13 @@ fn edits_that_need_other_state_are_refused() {
     check(
         "refused",
         &[
-            (COLUMN, ("v VARIANT", "v STRING"), ""),
-            (COLUMN, ("v VARIANT", "v ROW<json STRING>"), ""),
+            (FIELD, ("['a']", "['b']"), ""),
+            (FIELD, ("[1]", "[2]"), ""),
+            (FIELD, ("(code)", "(code, TRUE)"), ""),
+            (CONSTANT, ("'[1]'", "'[2]'"), ""),
+            (CONSTANT, ("'[1]'", "'\"[1]\"'"), ""),
+            (LATEST, ("BY ts DESC", "BY code DESC"), ""),
+            (LATEST, (" ORDER BY ts DESC", ""), ""),
             (PREVIOUS, (" IGNORE NULLS", ""), ""),
             (PREVIOUS, ("amount, 1", "amount, 2"), ""),
             (respecting, ("RESPECT", "IGNORE"), ""),
