@@ -92,7 +92,8 @@ class Queries:
 
     def aggregation(self):
         scope = self.scope("x")
-        values = self.outputs(lambda: self.aggregate(scope), 3)
+        # Flink ignores ORDER BY in ARRAY_AGG, so the result must not depend on the order.
+        values = sql(self.outputs(lambda: self.aggregate(scope), 3), self.sometimes(0.15, ", ARRAY_SORT(ARRAY_AGG(x.n ORDER BY x.s DESC, x.id)) AS sorted_"))
         source = sql(values, " FROM ", self.relation("x"), self.where(scope))
         having = self.sometimes(0.25, " HAVING ", self.pick("COUNT(*) > 1", "SUM(x.n) > 0", "MAX(x.s) IS NULL", "1 = 0"))
         draw = self.random.random()
@@ -187,8 +188,10 @@ class Queries:
     def over(self):
         scope = self.scope("x", columns=EVENT_COLUMNS)
         if self.random.random() < 0.2:
+            # Flink ignores IGNORE NULLS, so only a column without NULLs has it.
             # Flink bug: with a default that is NOT NULL, LAG returns -1 for a NULL value.
-            frame, values = "", sql(", ", self.pick("LAG(x.n)", "LAG(x.s, 2)", "LAG(x.n, 1, x.k)", "FIRST_VALUE(x.n)", "LAST_VALUE(x.s)"), " OVER w AS o")
+            call = self.pick("LAG(x.n)", "LAG(x.s, 2)", "LAG(x.n, 1, x.k)", "LAG(x.id, 2) IGNORE NULLS", "FIRST_VALUE(x.n)", "LAST_VALUE(x.s)")
+            frame, values = "", sql(", ", call, " OVER w AS o")
         else:
             frame, values = self.pick(*FRAMES), self.outputs(lambda: sql(self.aggregate(scope, filters=False), " OVER w"), 2)
         source = sql(f" FROM {self.pick('e', 'late')} AS x", self.where(scope, 0.25))

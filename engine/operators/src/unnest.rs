@@ -320,6 +320,7 @@ impl UnnestOperator {
 fn fields(elements: Vec<ArrayRef>) -> (Vec<ArrayRef>, Option<NullBuffer>) {
     if let [only] = elements.as_slice()
         && let Some(rows) = only.as_struct_opt()
+        && !weir_dataflow::variant::is_variant(only.data_type())
     {
         return (rows.columns().to_vec(), rows.nulls().cloned());
     }

@@ -16,6 +16,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use chrono::{DateTime, Utc};
 use weir_dataflow::types::LogicalType;
+use weir_dataflow::variant;
 
 use crate::error::Mistake;
 use crate::tree::Node;
@@ -41,7 +42,7 @@ pub(crate) fn check_names(row: &Node, fields: &Fields, extra: Option<&str>) -> R
 
 fn check_nested(node: &Node, field: &Field) -> Result<(), Mistake> {
     match field.data_type() {
-        _ if node.present().is_none() => Ok(()),
+        data_type if node.present().is_none() || variant::is_variant(data_type) => Ok(()),
         DataType::Struct(fields) => check_names(node, fields, None),
         DataType::List(item) => node
             .items()?
@@ -100,6 +101,12 @@ fn column(cells: &Cells<'_>, field: &Field) -> Result<ArrayRef, Mistake> {
     let refused = |error: ArrowError| Mistake::new(first.line, error.to_string());
     let nulls = Some(cells.iter().map(Option::is_some).collect::<NullBuffer>());
     match field.data_type() {
+        data_type if variant::is_variant(data_type) => {
+            let texts = cells.iter().map(|cell| cell.map(Node::to_json));
+            let texts: ArrayRef = Arc::new(texts.collect::<StringArray>());
+            variant::from_text(&texts, data_type)
+                .map_err(|error| Mistake::new(first.line, error.to_string()))
+        }
         DataType::Struct(fields) => {
             let children = columns(cells, fields)?;
             let rows =
@@ -277,6 +284,7 @@ mod tests {
             (r#""12:00:01.5""#, T::Time(3)),
             (r#""2026-01-01T12:00:00.123456Z""#, T::TimestampLtz(6)),
             (r#"{"1":[{"n":2},null],"3":[]}"#, nested()),
+            (r#"{"a":[1.5,"1",null,true,"x"],"b":{}}"#, T::Variant),
         ] {
             assert_eq!(printed(text, &sql_type).unwrap(), text);
         }

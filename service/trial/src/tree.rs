@@ -15,6 +15,8 @@ const DEPTH_MAX: usize = 64;
 pub(crate) struct Node {
     pub line: usize,
     pub value: Value,
+    /// Quotes make a scalar a string in a VARIANT.
+    is_quoted: bool,
     depth: usize,
 }
 
@@ -40,6 +42,7 @@ impl Node {
         Self {
             line,
             value,
+            is_quoted: false,
             depth: 0,
         }
     }
@@ -66,7 +69,12 @@ impl Node {
         if depth > DEPTH_MAX {
             return Err(Mistake::new(line, "the value is nested too deeply"));
         }
-        Ok(Self { line, value, depth })
+        Ok(Self {
+            line,
+            value,
+            is_quoted: false,
+            depth,
+        })
     }
 
     /// `None` for null.
@@ -111,6 +119,30 @@ impl Node {
                 known.iter().copied(),
             )),
             None => Ok(()),
+        }
+    }
+
+    /// The value as JSON. A scalar is a string if it is quoted or is not JSON.
+    pub fn to_json(&self) -> String {
+        let string = |text: &str| serde_json::Value::from(text).to_string();
+        match &self.value {
+            Value::Null => "null".to_owned(),
+            Value::Text(text)
+                if self.is_quoted || serde_json::from_str::<serde_json::Value>(text).is_err() =>
+            {
+                string(text)
+            }
+            Value::Text(json) => json.to_string(),
+            Value::List(items) => {
+                let items: Vec<_> = items.iter().map(Self::to_json).collect();
+                format!("[{}]", items.join(","))
+            }
+            Value::Mapping(entries) => {
+                let member =
+                    |entry: &Entry| format!("{}:{}", string(&entry.key), entry.node.to_json());
+                let members: Vec<_> = entries.iter().map(member).collect();
+                format!("{{{}}}", members.join(","))
+            }
         }
     }
 
@@ -169,7 +201,9 @@ pub(crate) fn parse(text: &str, lines_before: usize) -> Result<Node, Mistake> {
                     (style, &*text),
                     (ScalarStyle::Plain, "" | "~" | "null" | "Null" | "NULL")
                 );
-                (Node::scalar(line, (!is_null).then_some(&*text)), anchor)
+                let mut node = Node::scalar(line, (!is_null).then_some(&*text));
+                node.is_quoted = !matches!(style, ScalarStyle::Plain);
+                (node, anchor)
             }
             Event::Alias(anchor) => {
                 let recursive = || Mistake::new(line, "a value cannot contain itself");

@@ -1,5 +1,7 @@
 //! The vertices and edges of a job graph.
 
+use weir_dataflow::schema::decode_schema;
+use weir_dataflow::variant;
 use weir_proto::v1::operator::Kind;
 use weir_proto::v1::{self, Partitioning};
 
@@ -36,6 +38,9 @@ pub(crate) fn format_version(nodes: &[Node]) -> u32 {
         _ => false,
     };
     let needs_version_4 = |node: &Node| match &node.kind {
+        _ if has_variant(&node.schema) => true,
+        Kind::Source(spec) if has_variant(&spec.read_schema) => true,
+        Kind::OverAggregate(spec) if spec.calls.iter().any(ignores_nulls) => true,
         Kind::Join(spec) => spec.stores_by_primary_key,
         Kind::MultiJoin(spec) => spec.stores_by_primary_key,
         Kind::Source(spec) => {
@@ -53,6 +58,19 @@ pub(crate) fn format_version(nodes: &[Node]) -> u32 {
     } else {
         weir_proto::BASE_JOB_GRAPH_VERSION
     }
+}
+
+/// Older task managers would take a VARIANT for a ROW.
+fn has_variant(schema: &[u8]) -> bool {
+    decode_schema(schema).is_ok_and(|schema| {
+        let mut fields = schema.fields().iter();
+        fields.any(|field| variant::occurs_in(field.data_type()))
+    })
+}
+
+/// IGNORE NULLS is a filter of LAG or LEAD, which older task managers would not apply.
+fn ignores_nulls(over: &v1::OverCall) -> bool {
+    over.call.as_ref().is_some_and(|call| call.filter.is_some())
 }
 
 /// Vertices and edges of a job, of which [`set_parallelism`] is not said yet.

@@ -1,6 +1,6 @@
 //! The verdicts of edits to VARIANT expressions, and to the clauses of aggregate and window functions.
 
-use super::verdicts::{TOTALS, check};
+use super::verdicts::{TABLES, TOTALS, check, plan};
 
 const FIELD: &str = "INSERT INTO keyed SELECT shop, COUNT(DISTINCT PARSE_JSON(code)['a'][1]) FROM sales GROUP BY shop";
 const CONSTANT: &str = "INSERT INTO keyed SELECT shop, COUNT(*) FILTER (WHERE TRY_PARSE_JSON(code) = PARSE_JSON('[1]')) FROM sales GROUP BY shop";
@@ -63,4 +63,11 @@ fn reading_non_numeric_numbers_changes_the_input() {
         "from now on",
         &[(TOTALS, edit, "allow-non-numeric-numbers")],
     );
+}
+
+#[test]
+fn graphs_that_older_task_managers_would_misread_have_version_4() {
+    let version = |insert: &str| plan(&format!("{TABLES}{insert}")).format_version;
+    assert_eq!([FIELD, COLUMN, PREVIOUS].map(version), [4; 3]);
+    assert!(version(&PREVIOUS.replace("IGNORE", "RESPECT")) < 4);
 }
