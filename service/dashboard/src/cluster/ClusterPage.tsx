@@ -33,7 +33,8 @@ export default function ClusterPage() {
                 <TaskManagerTable taskManagers={cluster.taskManagers} memory={memory.data?.taskManagers ?? {}} />
               ) : (
                 <Empty title="No task managers">
-                  A provisioner starts them when a job needs slots. Without one, run <code>weir cluster taskmanager</code>.
+                  A provisioner starts them when a job needs slots. Without one, run{" "}
+                  <code>weir cluster taskmanager</code>.
                 </Empty>
               )}
             </Panel>

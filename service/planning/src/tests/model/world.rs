@@ -247,8 +247,10 @@ impl World {
         }
         self.effects.clear();
         self.term += 1;
+        let job = self.index_of(&self.record().state().job_id);
         self.service.record = Some(reconcile::recovered(
             self.record(),
+            job.map(|index| &self.jobs[index].record),
             may_run,
             "user",
             self.now_ms,
