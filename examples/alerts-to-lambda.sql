@@ -13,11 +13,10 @@
 --
 -- Delivery is at least once. To ignore repeated alerts, deduplicate by account and window_start.
 --
--- Replace the brokers, the function, the region and the bucket with your own.
+-- Replace the brokers, the function and the region with your own.
 
 SET 'pipeline.name' = 'alerts-to-lambda';
 SET 'execution.checkpointing.interval' = '1 min';
-SET 'execution.checkpointing.dir' = 's3://my-bucket/checkpoints';
 
 CREATE TABLE logins (
   account STRING,

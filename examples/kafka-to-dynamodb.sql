@@ -8,13 +8,12 @@
 --     --attribute-definitions AttributeName=game,AttributeType=S AttributeName=place,AttributeType=N \
 --     --key-schema AttributeName=game,KeyType=HASH AttributeName=place,KeyType=RANGE
 --
--- Replace the brokers, the region and the bucket with your own.
+-- Replace the brokers and the region with your own.
 
 SET 'pipeline.name' = 'kafka-to-dynamodb';
 
 -- Checkpoints store the totals together with the Kafka offsets, so no score is added twice.
 SET 'execution.checkpointing.interval' = '1 min';
-SET 'execution.checkpointing.dir' = 's3://my-bucket/checkpoints';
 
 CREATE TABLE scores (
   game STRING,

@@ -10,7 +10,6 @@ SET 'pipeline.name' = 'kinesis-to-iceberg';
 -- Rows become visible when a checkpoint completes. After a failure the job resumes
 -- from the last checkpoint, so every event is counted exactly once.
 SET 'execution.checkpointing.interval' = '1 min';
-SET 'execution.checkpointing.dir' = 's3://my-bucket/checkpoints';
 
 CREATE TABLE page_views (
   user_id BIGINT,

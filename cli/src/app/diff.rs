@@ -93,7 +93,8 @@ fn report(
     if !sample.is_empty() {
         sample.insert(
             0,
-            "Sample, read without late rows and with all windows closed at its end:".to_owned(),
+            "Sample, read with no row treated as late and all windows closed at its end:"
+                .to_owned(),
         );
     }
     let outcome = (!diff.not_compared.is_empty() && !diff.has_failed)

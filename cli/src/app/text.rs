@@ -382,11 +382,13 @@ pub fn dry_run(name: &str, response: &v1::DeployApplicationResponse) -> String {
     if !connected.is_empty() {
         lines.push(format!("Connection check passed: {}", connected.join(", ")));
     }
-    // A backfill rebuilds the state of every operator.
-    let effects = response
-        .backfill
-        .is_none()
-        .then_some(response.effects.as_slice());
+    // In a backfill, and in a new application without a savepoint, every operator begins empty.
+    let is_new = response.change() == Change::Create
+        && response
+            .effects
+            .iter()
+            .all(|effect| effect.action == "rebuild");
+    let effects = (response.backfill.is_none() && !is_new).then_some(response.effects.as_slice());
     outlook(
         format!("{name}: {change} (dry run)"),
         response.verdict.as_ref(),

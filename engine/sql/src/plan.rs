@@ -61,10 +61,20 @@ pub(crate) fn plan_insert(
 ) -> Result<JobGraph> {
     context.timestampadd.with_fallback(|| {
         let sinks = sinks(context, inserts)?;
-        let mut plan = physical_plan(context, sinks, dead_letters::sink(context)?)?;
-        limits::end_at_limits(&mut plan.nodes);
-        with_environment(context, job(context, &plan, name)?)
+        let graph = insert_job(context, sinks, dead_letters::sink(context)?, name)?;
+        with_environment(context, graph)
     })
+}
+
+fn insert_job(
+    context: &PlanContext<'_>,
+    sinks: Vec<SinkPlan>,
+    dead_letters: Option<v1::Sink>,
+    name: &str,
+) -> Result<JobGraph> {
+    let mut plan = physical_plan(context, sinks, dead_letters)?;
+    limits::end_at_limits(&mut plan.nodes);
+    job(context, &plan, name)
 }
 
 /// The job of a bare query.

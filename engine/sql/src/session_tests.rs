@@ -414,6 +414,13 @@ fn a_limit_ends_its_output_only_if_all_sinks_end() {
         let ends = operators
             .any(|operator| matches!(&operator.kind, Some(Kind::Rank(rank)) if rank.ends_output));
         assert_eq!(ends, expected, "{query}");
+        let application = crate::plan_application(
+            &format!("{tables} INSERT INTO o {query}"),
+            SessionDefaults::new(CONNECTORS),
+            &crate::Properties::default(),
+            crate::Environment::default(),
+        );
+        assert_eq!(application.unwrap().ends_at_limit(), expected, "{query}");
     }
 }
 

@@ -82,7 +82,7 @@ fn function_receives_one_alert_per_account_and_window_over_the_threshold() {
     let example = Example::load("alerts-to-lambda.sql")
         .kafka_brokers(&kafka.address())
         .aws_endpoint(&lambda.endpoint())
-        .bucket(&format!("file://{}", cluster.dir.path().display()))
+        .checkpoints_in(&format!("file://{}", cluster.dir.path().display()))
         .checkpoint_interval("500 ms");
     let job = cluster
         .submit(example.script(), &["--parallelism", "2"])

@@ -27,7 +27,7 @@ impl Example {
         self.replace("'aws.region' = 'us-east-1'", &access(endpoint))
     }
 
-    /// Replaces the Glue catalog and its warehouse. Call it before [`Self::bucket`].
+    /// Replaces the Glue catalog and its warehouse.
     pub fn iceberg_catalog(self, options: &str) -> Self {
         self.replace("'client.region' = 'us-east-1',", "")
             .replace("'warehouse' = 's3://my-bucket/warehouse',", "")
@@ -41,6 +41,13 @@ impl Example {
     /// Replaces the bucket with another location, such as `s3://weir` or `file:///tmp/test`.
     pub fn bucket(self, location: &str) -> Self {
         self.replace("'s3://my-bucket/", &format!("'{location}/"))
+    }
+
+    /// The examples are written for applications, which need no such setting. The tests run them as plain jobs.
+    pub fn checkpoints_in(mut self, location: &str) -> Self {
+        let setting = format!("SET 'execution.checkpointing.dir' = '{location}/checkpoints';\n");
+        self.script.insert_str(0, &setting);
+        self
     }
 
     pub fn checkpoint_interval(self, interval: &str) -> Self {

@@ -109,7 +109,7 @@ fn leaderboard_is_exact_before_and_after_a_task_manager_is_killed() {
     let example = Example::load("kafka-to-dynamodb.sql")
         .kafka_brokers(&kafka.address())
         .aws_endpoint(&service.endpoint())
-        .bucket(&format!("file://{}", cluster.dir.path().display()))
+        .checkpoints_in(&format!("file://{}", cluster.dir.path().display()))
         .checkpoint_interval("500 ms");
     let job = cluster
         .submit(example.script(), &["--parallelism", "2"])

@@ -68,7 +68,7 @@ fn counts_every_event(catalog: Catalog) {
     let example = Example::load("kinesis-to-iceberg.sql")
         .aws_endpoint(&kinesis.endpoint)
         .iceberg_catalog(&lake.catalog_options())
-        .bucket("s3://weir")
+        .checkpoints_in("s3://weir")
         .checkpoint_interval("500 ms");
     let job = cluster
         .submit(example.script(), &["--parallelism", "2"])

@@ -86,6 +86,7 @@ fn counts_every_event(parallelism: &str) {
     let example = Example::load("kinesis-to-s3.sql")
         .aws_endpoint(&kinesis.endpoint)
         .bucket("s3://weir")
+        .checkpoints_in("s3://weir")
         .checkpoint_interval("500 ms");
     let arguments = ["--parallelism", parallelism];
     let job = cluster.submit(example.script(), &arguments).unwrap();

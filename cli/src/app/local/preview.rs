@@ -77,6 +77,9 @@ pub async fn run(config: &Config, args: PreviewArgs) -> anyhow::Result<()> {
         args.duration
     ));
     let wanted = args.rows;
+    // The dead-letter sink is the last one.
+    let has_letters = plan.graph.edges.iter().any(|edge| edge.dead_letters);
+    let letters = plan.sinks.last().filter(|_| has_letters);
     let end = sample(
         config,
         plan.graph,
@@ -102,7 +105,10 @@ pub async fn run(config: &Config, args: PreviewArgs) -> anyhow::Result<()> {
         let is_complete = end == End::InputEnded && table.content.total() <= u64::from(wanted);
         print(table, wanted as usize, is_complete, args.format)?;
     }
-    if end == End::Stopped && sinks.tables.iter().any(|table| table.content.total() == 0) {
+    let lacks_rows = |table: &SinkTable| {
+        table.content.total() == 0 && letters.is_none_or(|sink| sink.table != table.name)
+    };
+    if end == End::Stopped && sinks.tables.iter().any(lacks_rows) {
         notice(
             "A sink has no rows yet. A window emits only when time has passed its end; raise \
              --duration, or check where the sources start reading.",

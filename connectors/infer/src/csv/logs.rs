@@ -24,11 +24,12 @@ const NETWORK_LOAD_BALANCER: &str = "type version time elb listener client_port 
 const CLASSIC_LOAD_BALANCER: &str = "time elb client_port backend_port request_processing_time \
     backend_processing_time response_processing_time elb_status_code backend_status_code received_bytes \
     sent_bytes request user_agent ssl_cipher ssl_protocol";
-/// Text that can look like a number throughout a sample.
-pub const TEXT_FIELDS: [&str; 4] = [
+/// Text that can look like a number throughout a sample. CloudFront logs the status `000` for a viewer that disconnects.
+pub const TEXT_FIELDS: [&str; 5] = [
     "account-id",
     "chosen_cert_serial",
     "cs-uri-query",
+    "sc-status",
     "target_status_code_list",
 ];
 

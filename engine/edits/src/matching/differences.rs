@@ -140,6 +140,11 @@ fn reason(name: &str, rule: Rule, owner: &str) -> String {
         Some((message, _)) if message.ends_with("Environment") || message == "Artifact" => {
             "the files or packages of its functions and connectors have changed".to_owned()
         }
+        Some(("QuietAdvance", _) | ("WatermarkSpec", "quiet")) => {
+            format!(
+                "option 'scan.watermark.advance-when-quiet' of {owner} or its WATERMARK has changed"
+            )
+        }
         Some((_, field)) => format!(
             "the {} of {owner} has changed",
             field.trim_end_matches("_ms").replace('_', " ")

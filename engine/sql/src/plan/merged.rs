@@ -3,8 +3,8 @@
 use weir_connectors_api::ConnectorRegistry;
 use weir_proto::v1::JobGraph;
 
-use super::job::{job, with_environment};
-use super::{physical_plan, sinks};
+use super::job::with_environment;
+use super::{insert_job, sinks};
 use crate::bind::{dead_letters, overwrite};
 use crate::budget;
 use crate::catalog::Catalog;
@@ -41,8 +41,7 @@ pub(crate) fn plan_merged(
             Some((catalog, _)) => dead_letters::sink(&context.with_catalog(catalog))?,
             None => None,
         };
-        let plan = physical_plan(context, all, dead_letters)?;
-        let graph = job(context, &plan, name)?;
+        let graph = insert_job(context, all, dead_letters, name)?;
         match statements.last() {
             Some((catalog, _)) => with_environment(&context.with_catalog(catalog), graph),
             None => Ok(graph),

@@ -146,7 +146,7 @@ pub fn stall(
          system responds, or lower the timeout"
             .to_owned()
     } else {
-        format!("to ignore input that has no rows, {idle_timeout}")
+        format!("to ignore input that has no rows, {idle_timeout}; the next row then advances it")
     };
     let is_silent = hold.split_silent_ms.saturating_mul(2) >= hold.stalled_ms;
     let (holder, next_step) = match hold.cause() {
