@@ -212,8 +212,14 @@ fn a_deletion_that_has_only_the_key_is_refused() {
     let kafka = SharedKafka::connect().unwrap();
     let (brokers, registry) = (kafka.address(), SchemaRegistry::start().unwrap());
     create_topic(&brokers, "key-only", 1).unwrap();
-    let table = table(&brokers, &registry, "key-only", "id INT, qty INT", "")
-        .replace("avro-confluent", "debezium-avro-confluent");
+    let table = table(
+        &brokers,
+        &registry,
+        "key-only",
+        "id INT PRIMARY KEY NOT ENFORCED, qty INT",
+        "",
+    )
+    .replace("avro-confluent", "debezium-avro-confluent");
     let row = json!({"type": "record", "name": "Value", "fields": [{"name": "id", "type": "int"}, {"name": "qty", "type": "int"}]});
     let source = json!({"type": "record", "name": "Source", "fields": [{"name": "table", "type": "string"}]});
     let envelope = json!({"type": "record", "name": "Envelope", "fields": [
