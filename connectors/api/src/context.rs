@@ -29,8 +29,8 @@ pub struct SourceContext {
     pub replay: Option<v1::SourceReplay>,
     /// The sinks of the job, with their operator UIDs.
     pub sinks: Vec<(String, v1::Sink)>,
-    /// Whether the job's result would be wrong if a deletion had only the key of its row.
-    pub needs_whole_deletions: bool,
+    /// The columns, apart from the primary key, without which a deletion would make the job's result wrong.
+    pub deletion_columns: Vec<String>,
     /// How long the reader may hold records to form larger batches.
     pub wait: Duration,
     /// The memory for records that are fetched but not yet polled.
@@ -120,7 +120,7 @@ impl SourceContext {
                 .as_ref()
                 .and_then(|replay| replay.sources.get(&*open.info.uid).cloned()),
             sinks: sinks_of(graph),
-            needs_whole_deletions: weir_job::deletions::needs_whole_rows(graph, &open.info.uid),
+            deletion_columns: weir_job::deletions::needed_columns(graph, &open.info.uid),
             wait,
             buffer_bytes: open.memory_bytes,
             waker: open.waker.clone(),

@@ -54,10 +54,14 @@ pub fn source_context(
     SourceContext {
         replay: None,
         info: info(subtask, parallelism),
+        deletion_columns: schema
+            .fields()
+            .iter()
+            .map(|field| field.name().clone())
+            .collect(),
         schema,
         restored: restored.to_vec(),
         sinks: Vec::new(),
-        needs_whole_deletions: true,
         wait: std::time::Duration::ZERO,
         buffer_bytes: 64 << 20,
         waker: SlotWaker::none(),

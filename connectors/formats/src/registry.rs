@@ -131,7 +131,7 @@ impl Format {
     /// # Errors
     /// If `spec` has an invalid schema.
     pub fn for_source(mut self, spec: &v1::Source, context: &SourceContext) -> Result<Self> {
-        if self.emits_updates() && context.needs_whole_deletions {
+        if self.emits_updates() && !context.deletion_columns.is_empty() {
             self.old_rows = Some(OldRowCheck::new(spec, context)?);
         }
         Ok(self)

@@ -97,7 +97,7 @@ impl Sampler {
             restored: Vec::new(),
             replay: None,
             sinks: Vec::new(),
-            needs_whole_deletions: false,
+            deletion_columns: Vec::new(),
             wait: Duration::ZERO,
             buffer_bytes: 32 << 20,
             waker,

@@ -146,7 +146,7 @@ impl Reading {
             schema: Arc::clone(&schema),
             restored: Vec::new(),
             sinks: Vec::new(),
-            needs_whole_deletions: false,
+            deletion_columns: Vec::new(),
             wait: std::time::Duration::ZERO,
             // The whole table is kept in memory anyway.
             buffer_bytes: usize::MAX,

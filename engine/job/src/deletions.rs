@@ -1,12 +1,12 @@
-//! Whether a job's result depends on more of a deleted row than its key.
+//! Which columns of a deleted row, beyond its key, a job's result depends on.
 
 use std::collections::BTreeSet;
 
 use weir_dataflow::schema::decode_schema;
 use weir_proto::v1::{self, expression_node, operator::Kind};
 
-/// False if the job is also correct when the deletions of the source `uid` have only the table's primary key.
-pub fn needs_whole_rows(graph: &v1::JobGraph, uid: &str) -> bool {
+/// The columns that the deletions of the source `uid` must have, apart from the table's primary key.
+pub fn needed_columns(graph: &v1::JobGraph, uid: &str) -> Vec<String> {
     let start = graph.vertices.iter().find_map(|vertex| {
         let head = vertex.chain.first().filter(|head| head.uid == uid)?;
         match &head.kind {
@@ -15,12 +15,31 @@ pub fn needs_whole_rows(graph: &v1::JobGraph, uid: &str) -> bool {
         }
     });
     let Some((vertex, source)) = start else {
-        return false;
+        return Vec::new();
     };
-    let Some(known) = Known::of_source(source) else {
-        return true;
+    let schemas = (
+        decode_schema(&source.table_schema),
+        decode_schema(&source.read_schema),
+    );
+    let (Ok(table), Ok(read)) = schemas else {
+        return Vec::new();
     };
-    let mut pending = BTreeSet::from([(vertex.id, 0, known)]);
+    // A metadata column is not in the table's schema, and does not come from the old row.
+    let may_be_absent = |name: &str| {
+        let place = table.index_of(name);
+        place.is_ok_and(|place| !source.primary_key.contains(&(place as u32)))
+    };
+    let names = Vec::from_iter(read.fields().iter().map(|field| field.name()));
+    let is_needed = |absent: &&String| {
+        let others = names.iter().map(|name| name != absent);
+        may_be_absent(absent) && is_lost(graph, vertex.id, Known(others.collect()))
+    };
+    names.iter().copied().filter(is_needed).cloned().collect()
+}
+
+/// Whether a deletion that has only the `known` columns gives a wrong result.
+fn is_lost(graph: &v1::JobGraph, source_vertex: u32, known: Known) -> bool {
+    let mut pending = BTreeSet::from([(source_vertex, 0, known)]);
     let mut visited = BTreeSet::new();
     'paths: while let Some(entry) = pending.pop_first() {
         if !visited.insert(entry.clone()) {
@@ -42,7 +61,7 @@ pub fn needs_whole_rows(graph: &v1::JobGraph, uid: &str) -> bool {
     false
 }
 
-/// What an operator makes of a deletion that has only the key.
+/// What an operator makes of a deletion that lacks values.
 enum Outcome {
     Passed(Known),
     /// It has the same effect as the whole row.
@@ -50,24 +69,11 @@ enum Outcome {
     Lost,
 }
 
-/// For each column, whether it is computed from the key alone.
+/// For each column, whether the deletion determines its value.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Known(Vec<bool>);
 
 impl Known {
-    /// Of the columns that the connector delivers.
-    fn of_source(source: &v1::Source) -> Option<Self> {
-        let table = decode_schema(&source.table_schema).ok()?;
-        let read = decode_schema(&source.read_schema).ok()?;
-        // A metadata column is not in the table's schema, and does not come from the old row.
-        let is_known = |name: &str| {
-            let place = table.index_of(name).ok();
-            place.is_none_or(|place| source.primary_key.contains(&(place as u32)))
-        };
-        let fields = read.fields().iter();
-        Some(Self(fields.map(|field| is_known(field.name())).collect()))
-    }
-
     fn has(&self, columns: &[u32]) -> bool {
         let is_known = |column: &u32| self.0.get(*column as usize) == Some(&true);
         columns.iter().all(is_known)
@@ -134,6 +140,12 @@ impl Known {
                 let key = rank.upsert_key.as_ref();
                 self.has(&rank.partition_columns) && key.is_some_and(|key| self.has(&key.columns))
             }
+            Kind::OverAggregate(over) => {
+                let key = over.upsert_key.as_ref();
+                self.has(&over.partition_columns) && key.is_some_and(|key| self.has(&key.columns))
+            }
+            // Its key consists of fields of a ROW, which are not tracked one by one.
+            Kind::GroupAggregate(group) if group.row_key.is_some() => self.has(&group.key_columns),
             Kind::Join(join) if input == 0 => {
                 self.has(&join.left_keys) && self.has_key(&join.left_primary_key)
             }

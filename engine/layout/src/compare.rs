@@ -475,9 +475,17 @@ fn changed(from: &Field, to: &Field) -> Refusal {
     format!(
         "state column '{}' changed from {} to {}, which cannot be migrated",
         to.name(),
-        sql_type(from),
-        sql_type(to)
+        without_generated_names(&sql_type(from)),
+        without_generated_names(&sql_type(to))
     )
+}
+
+/// The fields of `ROW(a, b)` have names that the user never wrote.
+fn without_generated_names(sql_type: &str) -> String {
+    let mut parts = sql_type.split("`EXPR$");
+    let start = parts.next().into_iter();
+    let rest = parts.map(|part| part.split_once("` ").map_or(part, |(_, rest)| rest));
+    start.chain(rest).collect()
 }
 
 fn fits_bytes(from: &Field, to: &Field) -> Result<(), Refusal> {

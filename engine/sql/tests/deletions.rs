@@ -2,7 +2,7 @@
 #![allow(clippy::unwrap_used, clippy::panic)]
 
 use weir_connectors::CONNECTORS;
-use weir_job::deletions::needs_whole_rows;
+use weir_job::deletions::needed_columns;
 use weir_sql::{Session, SessionDefaults, StatementResult, parse_script};
 
 const TABLES: &str = "
@@ -12,7 +12,7 @@ const TABLES: &str = "
     CREATE TABLE copy (id INT PRIMARY KEY NOT ENFORCED, qty INT) WITH ('connector' = 'jdbc', 'url' = 'jdbc:postgresql://localhost/shop', 'table-name' = 'copy');";
 
 /// For the changelog source of the last statement.
-fn needs_them(script: &str) -> bool {
+fn needed(script: &str) -> Vec<String> {
     let mut session = Session::new(SessionDefaults::new(CONNECTORS)).unwrap();
     let statements = parse_script(&format!("{TABLES}{script}")).unwrap();
     let results = Vec::from_iter(
@@ -31,7 +31,7 @@ fn needs_them(script: &str) -> bool {
         .unwrap();
     let mut operators = graph.vertices.iter().flat_map(|vertex| &vertex.chain);
     let source = operators.find(|operator| operator.name == name).unwrap();
-    needs_whole_rows(graph, &source.uid)
+    needed_columns(graph, &source.uid)
 }
 
 #[test]
@@ -44,7 +44,7 @@ fn the_key_is_enough_where_rows_are_found_by_it() {
         "SELECT qty FROM orders JOIN other USING (id)",
         "SELECT * FROM orders ORDER BY qty LIMIT 3",
     ] {
-        assert!(!needs_them(script), "{script}");
+        assert!(needed(script).is_empty(), "{script}");
     }
 }
 
@@ -59,6 +59,19 @@ fn other_queries_need_the_whole_row() {
         "SELECT orders.id FROM orders JOIN other ON qty = other.id",
         "EXECUTE STATEMENT SET BEGIN INSERT INTO copy SELECT * FROM orders; INSERT INTO copy SELECT 0, SUM(qty) FROM orders; END",
     ] {
-        assert!(needs_them(script), "{script}");
+        assert!(!needed(script).is_empty(), "{script}");
+    }
+}
+
+#[test]
+fn an_operator_that_finds_rows_by_key_needs_only_its_partition() {
+    let table =
+        "CREATE TABLE notes (id INT PRIMARY KEY NOT ENFORCED, shop INT, qty INT, note STRING)
+        WITH ('connector' = 'filesystem', 'path' = '/notes', 'format' = 'debezium-json');";
+    for query in [
+        "SELECT id, note, SUM(qty) OVER (PARTITION BY shop ORDER BY qty) FROM notes",
+        "SELECT * FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY shop ORDER BY qty) AS n FROM notes) WHERE n <= 2",
+    ] {
+        assert_eq!(needed(&format!("{table}{query}")), ["shop"], "{query}");
     }
 }

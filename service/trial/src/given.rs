@@ -9,7 +9,7 @@ use std::sync::Arc;
 use arrow::datatypes::SchemaRef;
 use weir_connectors_api::ConnectorRegistry;
 use weir_dataflow::{Batch, RowKind, SourceEvent};
-use weir_job::deletions::needs_whole_rows;
+use weir_job::deletions::needed_columns;
 use weir_proto::v1;
 
 use crate::error::{Mistake, Result, TrialError};
@@ -111,7 +111,7 @@ impl Given<'_> {
     /// `cause` says why the file has no test rows.
     fn as_table_file(&self, file: &TableFile, cause: &TrialError) -> Result<Input> {
         let (lookups, scans) =
-            self.batches(|uid, schema| Ok(file.read(schema, needs_whole_rows(self.graph, uid))?))?;
+            self.batches(|uid, schema| Ok(file.read(schema, needed_columns(self.graph, uid))?))?;
         let (table, format) = (&self.rows.table, &file.format);
         Ok(Input {
             lookups,

@@ -67,7 +67,7 @@ impl TableFile {
     }
 
     /// Columns that are not in the records, such as metadata columns, are NULL. Blocks.
-    pub fn read(&self, schema: &SchemaRef, needs_whole_deletions: bool) -> Result<Batch> {
+    pub fn read(&self, schema: &SchemaRef, deletion_columns: Vec<String>) -> Result<Batch> {
         let fields = schema.fields().iter();
         let fields = fields.filter(|field| self.stored.index_of(field.name()).is_ok());
         let read = Arc::new(Schema::new(Fields::from_iter(
@@ -79,7 +79,7 @@ impl TableFile {
         };
         let thread = std::thread::current();
         let context = SourceContext {
-            needs_whole_deletions,
+            deletion_columns,
             waker: SlotWaker::calling(move || thread.unpark()),
             ..source_context(read, 0, 1, &[])
         };

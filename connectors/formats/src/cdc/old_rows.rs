@@ -30,6 +30,7 @@ use crate::{DecodeError, Decoded, Decoder, renumber};
 pub(crate) struct OldRowCheck {
     table: String,
     primary_key: Vec<String>,
+    needed_columns: Vec<String>,
     /// Whether the job has read no rows before.
     is_first_run: bool,
     reads_files: bool,
@@ -51,6 +52,7 @@ impl OldRowCheck {
         Ok(Self {
             table: spec.table.clone(),
             primary_key,
+            needed_columns: context.deletion_columns.clone(),
             is_first_run: context.restored.is_empty(),
             reads_files: spec.connector == "filesystem",
             is_only_subtask: context.info.parallelism == 1,
@@ -70,13 +72,13 @@ impl OldRowCheck {
     ) -> Result<Box<dyn Decoder>> {
         let rows = decoder(read)?;
         let names = Vec::from_iter(table.fields().iter().map(|field| field.name().clone()));
-        let is_read = Vec::from_iter(names.iter().map(|name| read.index_of(name).is_ok()));
+        let is_needed = Vec::from_iter(names.iter().map(|name| self.needed_columns.contains(name)));
         let key = self.primary_key.iter().map(|name| table.index_of(name));
         // Rows cannot be told apart if the key is in another part of the record.
         let Ok(key) = key.collect::<std::result::Result<Vec<_>, _>>() else {
             return Ok(rows);
         };
-        let whole_rows = if is_read.contains(&false) {
+        let whole_rows = if names.iter().any(|name| read.index_of(name).is_err()) {
             // The format need not support the type of a column that is not read.
             let Ok(whole_rows) = decoder(&cells::nullable(table)) else {
                 return Ok(rows);
@@ -93,7 +95,7 @@ impl OldRowCheck {
             origin,
             is_captured: None,
             names,
-            history: Some(History::new(key, is_read, self.is_first_run)),
+            history: Some(History::new(key, is_needed, self.is_first_run)),
             doubted: None,
             suspected: None,
         }))

@@ -139,7 +139,7 @@ pub async fn with_reader<T: Send + 'static>(
             ..Default::default()
         }),
         sinks: Vec::new(),
-        needs_whole_deletions: false,
+        deletion_columns: Vec::new(),
         wait: Duration::ZERO,
         buffer_bytes: SAMPLE_BYTES_MAX,
         waker: SlotWaker::new(parker.unparker().clone()),

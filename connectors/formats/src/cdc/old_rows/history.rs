@@ -12,7 +12,7 @@ const MAX_UPDATES: usize = 100;
 
 #[derive(Clone, Copy, Default)]
 struct Column {
-    is_read: bool,
+    is_needed: bool,
     /// A deletion that has only the key has the same filler each time, so it is never blank in such a column.
     was_in_deletion: bool,
     was_blank_in_new_row: bool,
@@ -32,14 +32,14 @@ pub(super) struct History {
 }
 
 impl History {
-    pub(super) fn new(key: Vec<usize>, is_read: Vec<bool>, is_complete: bool) -> Self {
-        let column = |is_read| Column {
-            is_read,
+    pub(super) fn new(key: Vec<usize>, is_needed: Vec<bool>, is_complete: bool) -> Self {
+        let column = |is_needed| Column {
+            is_needed,
             ..Column::default()
         };
         Self {
             key,
-            columns: is_read.into_iter().map(column).collect(),
+            columns: is_needed.into_iter().map(column).collect(),
             rows: AHashMap::new(),
             is_complete,
             has_overflowed: false,
@@ -61,10 +61,10 @@ impl History {
         self.updates > 0
     }
 
-    /// A column that the query reads, and that deletions seem to leave out.
+    /// A column that the query needs, and that deletions seem to leave out.
     pub(super) fn suspected_column(&self) -> Option<usize> {
         let is_left_out = |column: &Column| {
-            column.is_read && !column.was_in_deletion && !column.was_blank_in_new_row
+            column.is_needed && !column.was_in_deletion && !column.was_blank_in_new_row
         };
         let place = self.columns.iter().position(is_left_out);
         place.filter(|_| self.has_unknown_deletions)
@@ -141,9 +141,9 @@ impl History {
         let mut left_out = differing
             .clone()
             .filter(|place| self.may_be_left_out(old, *place));
-        let read = differing.filter(|place| self.columns[*place].is_read);
-        let first_read = read.min_by_key(|place| !self.may_be_left_out(old, *place));
-        left_out.next().and(first_read)
+        let needed = differing.filter(|place| self.columns[*place].is_needed);
+        let first_needed = needed.min_by_key(|place| !self.may_be_left_out(old, *place));
+        left_out.next().and(first_needed)
     }
 
     /// Without a key, the deleted row is the only one that has all values of the deletion. That holds only if no row is forgotten.

@@ -65,7 +65,7 @@ impl Source {
     fn read(&mut self, changes: &[&str]) -> Option<String> {
         let events = Vec::from_iter(changes.iter().map(|change| match change.split_at(2) {
             ("c ", row) => format!(r#"{{"after":{row},"op":"c","source":{{}}}}"#),
-            ("d ", row) => format!(r#"{{"before":{row},"op":"d"}}"#),
+            ("d ", row) => format!(r#"{{"before":{row},"op":"d","source":{{}}}}"#),
             _ => (*change).to_owned(),
         }));
         let records = Vec::from_iter(events.iter().map(String::as_bytes));
