@@ -28,7 +28,7 @@ class Queries:
 
     def any(self, is_batch=False):
         """The name of a query shape, and a query of that shape."""
-        batch = {self.batch_window: 3, self.batch_pattern: 1}
+        batch = {self.batch_window: 3, self.batch_pattern: 1, self.approximate_count: 0.5}
         streaming = {
             self.projection: 5,
             self.aggregation: 2,
@@ -253,7 +253,14 @@ class Queries:
             return sql("SELECT x.id, window_start, window_time", source)
         return sql("SELECT window_start, window_end", keys, values, source, " GROUP BY window_start, window_end", keys)
 
+    def approximate_count(self):
+        """Flink's estimate is exact for so few values."""
+        count = f"APPROX_COUNT_DISTINCT({self.pick('x.id', 'x.n', 'x.s')}) AS o"
+        return sql(f"SELECT x.k, {count} FROM {self.pick('a', 'b')} AS x", self.where(self.scope("x")), " GROUP BY x.k")
+
     def batch_pattern(self):
-        clauses = sql(self.sometimes(0.5, "PARTITION BY k "), "ORDER BY t, id MEASURES A.id AS first_id, LAST(B.id) AS last_id, C.id AS next_id")
+        measures = "A.id AS first_id, LAST(B.id) AS last_id, C.id AS next_id"
+        spread = self.sometimes(0.5, f", {self.pick('VAR_POP', 'VAR_SAMP', 'STDDEV_POP', 'STDDEV_SAMP')}(B.id) AS spread")
+        clauses = sql(self.sometimes(0.5, "PARTITION BY k "), f"ORDER BY t, id MEASURES {measures}", spread)
         pattern = f"AFTER MATCH SKIP {self.pick('PAST LAST ROW', 'TO NEXT ROW')} PATTERN (A B{self.pick('', '+?', '{2}')} C)"
         return sql(f"SELECT * FROM {self.pick('a', 'b')} MATCH_RECOGNIZE (", clauses, f" {pattern} DEFINE B AS B.n {self.pick(*COMPARISONS)} A.n)")
