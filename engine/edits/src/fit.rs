@@ -17,7 +17,7 @@ use weir_proto::v1::operator_state::Redistribution;
 use crate::change::{Change, WAY_TO_DROP, allowances};
 use crate::describe::describe;
 use crate::hosted;
-use crate::matching::{Matching, Objection, Successor};
+use crate::matching::{Matching, Objection, Replacement, Successor};
 use crate::output;
 
 /// Starts the UIDs of the operators that only the replay of a backfill has. No other job needs their state.
@@ -435,24 +435,46 @@ fn refuse_lost_state(
     let incompatible = incompatible.map(|it| (&it.operator_name, &it.operator_uid));
     let mut seen = BTreeSet::new();
     let can_backfill = !involves_hosted_operators(graph, manifest);
-    let objections = matching.objections.iter();
-    let refusals: Vec<Refusal> = stateful
+    let mut objections = Vec::from_iter(&matching.objections);
+    let mut refusals: Vec<Refusal> = stateful
         .chain(incompatible)
         .filter(|(_, uid)| matching.taker(uid).is_none() && seen.insert(*uid))
-        .map(|(name, uid)| match matching.successor(uid) {
-            Some(successor) => why_not_taken(name, uid, successor),
-            None => format!(
-                "there is state of operator '{name}' (uid {uid}), which the job does not \
+        .map(
+            |(name, uid)| match (matching.successor(uid), matching.replacement(uid)) {
+                (Some(successor), _) => why_not_taken(name, uid, successor),
+                (None, Some(replacement)) => why_replaced(replacement, &mut objections),
+                (None, None) => format!(
+                    "there is state of operator '{name}' (uid {uid}), which the job does not \
                  have; {WAY_TO_DROP}{}",
-                matching.closest_match(find(&manifest.descriptions, uid), wanted)
-            ),
-        })
-        .chain(objections.map(|objection| objection_text(objection, can_backfill)))
+                    matching.closest_match(find(&manifest.descriptions, uid), wanted)
+                ),
+            },
+        )
         .collect();
+    refusals.extend(
+        objections
+            .iter()
+            .map(|objection| objection_text(objection, can_backfill)),
+    );
     match refusals.is_empty() {
         true => Ok(()),
         false => Err(refusals.join("\n")),
     }
+}
+
+/// Takes the objection that has the same cause out of `objections`, so that one edit gives one line.
+fn why_replaced(replacement: &Replacement, objections: &mut Vec<&Objection>) -> Refusal {
+    let Replacement { operator, cause } = replacement;
+    let same = objections.iter().position(|objection| {
+        objection.operator == *operator
+            && objection.change.is_none()
+            && objection.reason.starts_with(cause)
+    });
+    let reason = match same {
+        Some(index) => objections.remove(index).reason.clone(),
+        None => format!("{cause}, so it would start empty"),
+    };
+    format!("operator '{operator}': {reason}; {WAY_TO_DROP}")
 }
 
 fn why_not_taken(name: &str, uid: &str, successor: &Successor) -> Refusal {

@@ -60,6 +60,14 @@ impl Successor {
     }
 }
 
+/// The operator of the job in the place of one that has no successor.
+#[derive(Debug, Clone)]
+pub(crate) struct Replacement {
+    pub operator: String,
+    /// How it differs.
+    pub cause: String,
+}
+
 /// An edit that loses no state, but would leave wrong results.
 #[derive(Debug, Clone)]
 pub(crate) struct Objection {
@@ -84,7 +92,7 @@ pub(crate) struct Matching {
     /// By the UID in the snapshot.
     successors: BTreeMap<String, Successor>,
     /// For an operator without a successor: the one in its place, and how that differs.
-    replacements: BTreeMap<String, String>,
+    replacements: BTreeMap<String, Replacement>,
     /// Operators of the snapshot whose state is no longer needed, because their sink is now fed by its own key.
     pub obsolete: BTreeSet<String>,
     pub objections: Vec<Objection>,
@@ -217,6 +225,10 @@ impl Matching {
         Some((old_uid, successor))
     }
 
+    pub fn replacement(&self, old_uid: &str) -> Option<&Replacement> {
+        self.replacements.get(old_uid)
+    }
+
     /// For state without a successor: a sentence on why the only unmatched operator of its kind
     /// cannot take it. Empty if there is no such operator.
     pub fn closest_match(
@@ -227,9 +239,6 @@ impl Matching {
         let Some(old) = old else {
             return String::new();
         };
-        if let Some(replacement) = self.replacements.get(&old.operator_uid) {
-            return format!(". The closest match is {replacement}");
-        }
         let mut candidates = wanted
             .iter()
             .filter(|new| new.kind == old.kind && self.predecessor(&new.operator_uid).is_none());
@@ -375,11 +384,13 @@ impl<'a> Context<'a> {
             !self.predecessors.contains_key(&stage.index) && !matches!(stage.kind, Kind::Sink(_));
         if is_unpaired && let Some((uid, difference)) = replacement::replaced(self, stage, new) {
             let cause = sink_key.unwrap_or(difference);
-            let text = format!(
-                "operator '{}' (uid {}): {cause}",
-                new.operator_name, new.operator_uid
-            );
-            self.matching.replacements.insert(uid.to_owned(), text);
+            let replacement = Replacement {
+                operator: new.operator_name.clone(),
+                cause: cause.clone(),
+            };
+            self.matching
+                .replacements
+                .insert(uid.to_owned(), replacement);
             return cause;
         }
         let emptied = stage.feeds().find(|(_, feed)| {

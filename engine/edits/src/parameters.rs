@@ -30,6 +30,9 @@ use reflection::record_fields;
 use settings::record_settings;
 pub(crate) use tables::is_text_format;
 
+/// The parameter that operators have only in a job with a dead-letter table.
+pub(crate) const FALLIBLE_INPUT: &str = "Operator.input_that_can_fail";
+
 /// Records the parameters of one job.
 pub(crate) struct Recorder {
     job: Recorded,
@@ -71,7 +74,7 @@ impl Recorder {
         }
         if self.has_dead_letters {
             own.add(
-                "Operator.input_that_can_fail".to_owned(),
+                FALLIBLE_INPUT.to_owned(),
                 Impact::Results(Rule::Tolerance),
                 fallible_input(stage),
             );

@@ -8,6 +8,7 @@ use weir_proto::v1::parameters::{Parameter, Rule};
 
 use super::feeds::FeedPairs;
 use crate::definition::{Cause, Doubt};
+use crate::parameters::FALLIBLE_INPUT;
 use crate::stage::Stage;
 
 /// A parameter that has changed, although no rule proves that harmless.
@@ -113,6 +114,8 @@ fn between(old: &v1::Parameters, new: &v1::Parameters, owner: &str) -> Vec<Diffe
         let is_harmless = match parameter.rule() {
             _ if values(was) == values(is) => true,
             _ if parameter.is_of_column && (was.is_none() || is.is_none()) => true,
+            // The setting of the dead-letter table reports that it was added or removed.
+            _ if name == FALLIBLE_INPUT && (was.is_none() || is.is_none()) => true,
             Rule::Tolerance => !was_tolerant,
             Rule::Retention => was.is_none(),
             Rule::Unproved | Rule::Location | Rule::Address | Rule::FromNowOn | Rule::Watermark => {

@@ -165,6 +165,11 @@ fn rows_that_became_dead_letters_do_not_return() {
         "from now on",
         &[(letters, ("CAST(", "TRY_CAST("), "the input that can fail")],
     );
+    let removal = ("SET 'table.exec.dead-letter-table' = 'letters';", "");
+    assert_eq!(
+        verdict(letters, &[removal]),
+        "from now on: 'GroupAggregate' keeps its results for earlier rows, although setting 'table.exec.dead-letter-table' has changed"
+    );
     check(
         "exact",
         &[(

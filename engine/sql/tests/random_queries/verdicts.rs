@@ -386,6 +386,12 @@ fn messages_speak_of_the_edit() {
     let oldest = "INSERT INTO keyed SELECT buyer, MAX(x) FROM (SELECT buyer, age + 1 AS x FROM orders JOIN users u ON buyer = u.id) GROUP BY buyer";
     let joined =
         "INSERT INTO wide SELECT seller, age, 1, 2 FROM orders JOIN users u ON buyer = u.id";
+    let longer = verdict(top, &[("<= 3", "<= 5")]);
+    assert!(
+        longer.starts_with("refused: operator 'Rank': its range") && !longer.contains("uid"),
+        "{longer}"
+    );
+    assert_eq!(longer.matches("operator 'Rank'").count(), 1, "{longer}");
     let rekeyed = ("c BIGINT, PRIMARY KEY (k)", "c BIGINT, PRIMARY KEY (a)");
     let other_key = "'GroupAggregate': the PRIMARY KEY of table 'wide' was (k) and is now (a)";
     check(
