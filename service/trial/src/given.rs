@@ -69,7 +69,8 @@ impl Given<'_> {
         {
             return Ok(input);
         }
-        rows.and_then(|rows| self.as_rows(rows, &source))
+        rows.and_then(|rows| refuse_table_syntax(rows, &file))
+            .and_then(|rows| self.as_rows(rows, &source))
             .or_else(|cause| {
                 self.as_table_file(&file, &cause)
                     .map_err(|by_format| TrialError::NeitherForm {
@@ -142,6 +143,18 @@ impl Given<'_> {
             scans.collect::<Result<_>>()?,
         ))
     }
+}
+
+/// Test rows would take the table's NULL literal, quotes or escapes for text.
+fn refuse_table_syntax(rows: Rows, file: &TableFile) -> Result<Rows> {
+    let special = rows
+        .csv_fields()
+        .find_map(|field| Some((field, file.csv_option_in(field)?)));
+    if let Some((field, option)) = special {
+        let message = format!("the field '{field}' depends on the table's option '{option}'");
+        return Err(Mistake::new(1, message).in_file(&rows.file));
+    }
+    Ok(rows)
 }
 
 /// A decode error ends with ways past the record that only a deployed job has.

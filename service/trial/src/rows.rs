@@ -65,6 +65,15 @@ impl Rows {
         }
     }
 
+    /// The fields of a CSV file that are not empty.
+    pub fn csv_fields(&self) -> impl Iterator<Item = &str> {
+        let fields = self
+            .nodes
+            .iter()
+            .flat_map(|row| self.header.iter().filter_map(|name| row.get(name)));
+        fields.filter_map(|field| field.text().ok())
+    }
+
     /// `extra` is a key that is allowed besides the columns.
     pub fn check_names(&self, fields: &Fields, extra: Option<&str>) -> Result<()> {
         let checked = self

@@ -66,6 +66,24 @@ impl TableFile {
         })
     }
 
+    /// The option of the table's CSV format that gives a field another meaning than it has in test rows.
+    pub fn csv_option_in(&self, field: &str) -> Option<&'static str> {
+        let value = |key: &str| self.source.options.get(key).map(String::as_str);
+        let is_special = |key: &&str| match (*key, value(key)) {
+            (_, None) | ("csv.quote-character", Some("\"")) => false,
+            ("csv.null-literal", Some(literal)) => field == literal,
+            ("csv.quote-character", Some(quote)) => field.starts_with(quote),
+            (_, Some(escape)) => field.contains(escape),
+        };
+        [
+            "csv.null-literal",
+            "csv.quote-character",
+            "csv.escape-character",
+        ]
+        .into_iter()
+        .find(is_special)
+    }
+
     /// Columns that are not in the records, such as metadata columns, are NULL. Blocks.
     pub fn read(&self, schema: &SchemaRef, deletion_columns: Vec<String>) -> Result<Batch> {
         let fields = schema.fields().iter();

@@ -195,6 +195,22 @@ fn a_given_file_can_be_in_the_format_of_its_table() {
 }
 
 #[test]
+fn a_csv_file_with_a_header_keeps_the_syntax_of_its_table() {
+    let project = Project::new(&["{name: a, given: {t: t.csv}, expect: {result: [{known: 1}]}}"]);
+    project.write(
+        "app.sql",
+        "CREATE TABLE t (id INT, note STRING) WITH ('connector' = 'filesystem', 'path' = 'none', 'format' = 'csv',
+           'csv.ignore-first-line' = 'true', 'csv.null-literal' = 'n/a');
+         SELECT COUNT(note) AS known FROM t;",
+    );
+    project.write("app.yaml", "name: a\ncode: app.sql");
+    for content in ["id,note\n1,n/a\n2,b\n", "note,id\n,1\nb,2\n"] {
+        project.write("t.csv", content);
+        project.run("test test.yaml").fine();
+    }
+}
+
+#[test]
 fn a_mistake_in_a_given_file_is_named() {
     let json = format!("{TOPIC}, 'format' = 'json'");
     let misspelt = with_file(&json, "a.jsonl", r#"{"idd": 1, "ts": "TIME"}"#);
