@@ -74,6 +74,14 @@ fn alerts_to_lambda() {
     follow_with_kafka("docs/guides/alerts-to-lambda.md", "logins", &lambda);
 }
 
+fn with_java() -> Service {
+    let environment = hosted::environment();
+    let variables = environment.iter();
+    start(&Vec::from_iter(
+        variables.map(|(key, value)| (key.as_str(), value.as_str())),
+    ))
+}
+
 #[test]
 #[ignore = "long: make test-full"]
 fn deploying_a_flink_jar() {
@@ -86,14 +94,43 @@ fn deploying_a_flink_jar() {
         ("/path/to/clone", repository().to_str().unwrap()),
         ("mvn package", &built),
     ];
-    let environment = hosted::environment();
-    let variables = Vec::from_iter(
-        environment
-            .iter()
-            .map(|(key, value)| (key.as_str(), value.as_str())),
-    );
     follow(
-        &start(&variables),
+        &with_java(),
         &blocks("docs/guides/flink-jar.md", &replacements),
     );
+}
+
+/// Practices without AWS, as the guide describes.
+#[test]
+#[ignore = "long: make test-full"]
+fn migrating_from_msf() {
+    let jar = hosted::jar("examples/java-fraud-detector", "1.20");
+    let example = repository().join("examples/java-fraud-detector");
+    let service = with_java();
+    let properties = std::fs::read_to_string(example.join("properties.json")).unwrap();
+    let input = example.join("payments.csv");
+    service.write(
+        "properties.json",
+        properties.replace("payments.csv", input.to_str().unwrap()),
+    );
+    let replacements = [("target/fraud-detector.jar", jar.to_str().unwrap())];
+    let mut steps = blocks("docs/guides/migrating-from-msf.md", &replacements);
+    steps.retain(|block| !block.code.starts_with("aws "));
+    follow(&service, &steps);
+}
+
+/// The chart's tests check the guide's secrets and values. Here, a local service stands in for the cluster.
+#[test]
+fn deploying_to_production() {
+    let example = repository().join("examples/orders.yaml");
+    let replacements = [
+        ("kubectl port-forward service/weir-jobmanager 6123 &", ""),
+        ("export WEIR_TLS__CA=ca.crt WEIR_TLS__SERVER_NAME=weir", ""),
+        ("examples/orders.yaml", example.to_str().unwrap()),
+    ];
+    let steps = blocks("docs/guides/production-on-kubernetes.md", &replacements);
+    let first = steps
+        .iter()
+        .position(|block| block.code.contains("weir app deploy"));
+    follow(&start(&[]), &steps[first.unwrap()..]);
 }

@@ -5,7 +5,7 @@ mod examples;
 mod guides;
 mod links;
 mod output;
-mod page;
+pub mod page;
 mod settings;
 mod tutorial;
 mod walkthrough;

@@ -1,9 +1,12 @@
 //! What protects a production cluster from intruders and needless disruption.
 
+use std::collections::BTreeSet;
+
 use serde_json::{Value, json};
 use weir_common::config::Config;
 
-use super::{FULL, PRODUCTION, configuration, object, objects};
+use super::{FULL, PRODUCTION, configuration, helm, object, objects, text};
+use crate::manual::page::Page;
 
 #[test]
 fn production_values_secure_both_roles() {
@@ -13,6 +16,72 @@ fn production_values_secure_both_roles() {
         let config = Config::load(Some(&path), &[]).unwrap();
         assert!(config.auth.is_enforced() && config.tls.is_some(), "{name}");
     }
+}
+
+/// Adds the secret and the key of each reference in a rendered object.
+fn collect_secret_keys(value: &Value, keys: &mut BTreeSet<(String, String)>) {
+    let mut add = |secret: &Value, key: &Value| {
+        keys.extend(
+            secret
+                .as_str()
+                .zip(key.as_str())
+                .map(|(secret, key)| (secret.to_owned(), key.to_owned())),
+        );
+    };
+    add(
+        &value["secretKeyRef"]["name"],
+        &value["secretKeyRef"]["key"],
+    );
+    for item in value["items"].as_array().into_iter().flatten() {
+        add(&value["secretName"], &item["key"]);
+    }
+    let members = value
+        .as_object()
+        .into_iter()
+        .flat_map(|object| object.values());
+    for child in members.chain(value.as_array().into_iter().flatten()) {
+        collect_secret_keys(child, keys);
+    }
+}
+
+#[test]
+fn the_guide_installs_a_secure_cluster_with_the_secrets_that_it_creates() {
+    let blocks = Page::read("docs/guides/production-on-kubernetes.md").blocks;
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("values.yaml");
+    let yaml = blocks.iter().find(|block| block.language == "yaml");
+    std::fs::write(&file, &yaml.unwrap().code).unwrap();
+    let values = [
+        PRODUCTION[0],
+        PRODUCTION[1],
+        "--values",
+        file.to_str().unwrap(),
+    ];
+
+    let mut created = BTreeSet::new();
+    for command in blocks[0].code.split("create secret generic ").skip(1) {
+        let secret = command.split_whitespace().next().unwrap();
+        for source in command.split("--from-").skip(1) {
+            let key = source.split(['=', ' ', '\n']).nth(1).unwrap();
+            created.insert((secret.to_owned(), key.to_owned()));
+        }
+    }
+    let mut used = BTreeSet::new();
+    for object in objects(&values).values() {
+        collect_secret_keys(object, &mut used);
+    }
+    assert_eq!(used, created);
+
+    let config = Config::load(Some(&configuration(dir.path(), &values, "weir")), &[]).unwrap();
+    assert!(config.auth.is_enforced() && config.tls.is_some());
+    assert_eq!(
+        config.applications.storage.unwrap(),
+        "s3://bucket/applications"
+    );
+    let notes = text(&helm(
+        &[&["install", "weir", ".", "--dry-run=client"], &values[..]].concat(),
+    ));
+    assert!(notes.contains("weir app deploy"), "{notes}");
 }
 
 #[test]
