@@ -7,6 +7,7 @@ use weir_application::spec::SpecError;
 use weir_common::problem::{Action, ErrorCode, Problem, with_causes};
 use weir_sql::SqlError;
 
+use crate::output::suggestion;
 use crate::output::terminal::notice;
 
 static AS_JSON: AtomicBool = AtomicBool::new(false);
@@ -23,8 +24,18 @@ pub fn print(error: &anyhow::Error) {
     } else if error.is::<Interrupted>() {
         message(error)
     } else {
-        format!("error: {}", message(error))
+        format!("error: {}", with_whole_commands(error))
     });
+}
+
+fn with_whole_commands(error: &anyhow::Error) -> String {
+    let Some(problem) = problem_of(error) else {
+        return message(error);
+    };
+    let arguments = std::env::args_os().skip(1);
+    let arguments =
+        Vec::from_iter(arguments.map(|argument| argument.to_string_lossy().into_owned()));
+    suggestion::completed(message(error), &problem, &arguments)
 }
 
 /// The user pressed Ctrl-C. This ends a script, but is not reported as an error.

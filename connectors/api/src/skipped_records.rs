@@ -60,10 +60,12 @@ pub fn command(table: &str, split: &str, offset: &str) -> String {
     format!("weir app skip-record NAME --table {table} --split {split} --offset {offset}")
 }
 
-fn shell_word(text: &str) -> String {
-    if text
-        .bytes()
-        .all(|byte| byte.is_ascii_alphanumeric() || b"-_./:=".contains(&byte))
+/// Quotes a word for a POSIX shell, if it needs that.
+pub fn shell_word(text: &str) -> String {
+    if !text.is_empty()
+        && text
+            .bytes()
+            .all(|byte| byte.is_ascii_alphanumeric() || b"-_./:=".contains(&byte))
     {
         return text.to_owned();
     }

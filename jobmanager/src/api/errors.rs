@@ -92,7 +92,7 @@ pub fn propose_status(error: &ProposeError) -> Status {
 
 fn code_of(refusal: &Refusal) -> Code {
     match refusal {
-        Refusal::NoApplication(_) | Refusal::NoVersion(_) | Refusal::NoSnapshot(_) => {
+        Refusal::NoApplication(_) | Refusal::NoVersion { .. } | Refusal::NoSnapshot { .. } => {
             Code::NotFound
         }
         Refusal::ApplicationExists(_)

@@ -312,7 +312,7 @@ pub(super) async fn plan_stored(
     let found = record
         .as_deref()
         .and_then(|record| Some((record, record.version(number)?)));
-    let (record, version) = found.ok_or(Refusal::NoVersion(number))?;
+    let (record, version) = found.ok_or_else(|| Refusal::no_version(name, number))?;
     let (directory, spec) = (
         record.directory_of(version),
         version.spec.clone().unwrap_or_default(),

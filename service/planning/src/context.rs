@@ -45,12 +45,13 @@ impl<'a> Context<'a> {
 
     pub(crate) fn version(
         self,
+        name: &str,
         number: u64,
     ) -> Result<(&'a v1::ApplicationRecord, &'a v1::ApplicationVersion)> {
         let found = self
             .record
             .and_then(|record| Some((record, record.version(number)?)));
-        Ok(found.ok_or(Refusal::NoVersion(number))?)
+        Ok(found.ok_or_else(|| Refusal::no_version(name, number))?)
     }
 
     pub(crate) fn target_version(self) -> Option<&'a v1::ApplicationVersion> {

@@ -107,7 +107,7 @@ pub async fn plan_stored(
     restore: &v1::Restore,
 ) -> Result<Replanned> {
     let context = candidate.context;
-    let (record, version) = context.version(number)?;
+    let (record, version) = context.version(&candidate.spec.name, number)?;
     let mut source = Source::of_version(context.storage, record, version).await?;
     let state = State::find(context, restore).await?;
     let own = Some(version).filter(|version| version.is_planned());

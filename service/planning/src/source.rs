@@ -53,7 +53,7 @@ impl Source {
                     "'code_from_version' cannot be combined with 'code', 'program' or 'python'",
                 ));
             }
-            let (record, version) = context.version(request.code_from_version)?;
+            let (record, version) = context.version(&spec.name, request.code_from_version)?;
             let mut stored = Self::of_version(context.storage, record, version)
                 .await?
                 .with_kind(chosen)?;
@@ -77,7 +77,7 @@ impl Source {
                     "set either 'python' or 'python_from_version', not both",
                 ));
             }
-            let (record, version) = context.version(request.python_from_version)?;
+            let (record, version) = context.version(&spec.name, request.python_from_version)?;
             python =
                 Some(load_bundle(context.storage, record, version, version.python_sha256()).await?);
         }
@@ -114,7 +114,7 @@ impl Source {
 
     /// Takes those of a version's uploaded jars that the script names.
     async fn inherit_jars(&mut self, candidate: Candidate<'_>, number: u64) -> Result<()> {
-        let (record, version) = candidate.context.version(number)?;
+        let (record, version) = candidate.context.version(&candidate.spec.name, number)?;
         let earlier = version.code.as_ref().filter(|code| !code.jars.is_empty());
         let (Some(script), Some(earlier)) = (&self.script, earlier) else {
             return Ok(());

@@ -119,7 +119,7 @@ fn refused_requests_leave_the_running_job_untouched() {
     let adaptive = format!("SET 'jobmanager.scheduler' = 'adaptive'; {BY_PAGE}");
     let unrelated = "CREATE TABLE other (k INT, n BIGINT) WITH ('connector' = 'datagen');
         INSERT INTO totals SELECT * FROM other;";
-    let drop_state = "`weir app deploy --allow-non-restored-state`";
+    let drop_state = " --allow-non-restored-state`";
     let refusals: [(&str, &str, &[&str]); 8] = [
         (BY_VISITOR, "", &["version 1", "GroupAggregate", drop_state]),
         (
@@ -127,7 +127,7 @@ fn refused_requests_leave_the_running_job_untouched() {
             "",
             &["allow-changed-filters: true` under `settings:`"],
         ),
-        (unrelated, "", &["clicks", "weir app deploy --"]),
+        (unrelated, "", &["clicks", "`weir app deploy clicks.yaml "]),
         (&adaptive, "", &["jobmanager.scheduler", "`autoscaling:`"]),
         (
             BY_PAGE,
@@ -230,7 +230,8 @@ fn rollback_and_start_check_the_state_first() {
     let start = ["start", "clicks", "--from-snapshot", "by-visitor"];
     let parts = [
         "snapshot 'by-visitor'",
-        "`weir app start --allow-non-restored-state`",
+        "`weir app start clicks --from-snapshot by-visitor ",
+        " --allow-non-restored-state`",
     ];
     service.app(&start).refuses(&parts);
     service

@@ -103,7 +103,7 @@ pub async fn code(
         number
     };
     let version = record.version(number);
-    let version = version.ok_or_else(|| refused(Refusal::NoVersion(number)))?;
+    let version = version.ok_or_else(|| refused(Refusal::no_version(&record.name, number)))?;
     let directory = record.directory_of(version);
     let code = describe_code(&leader.env.s3, &directory, version)
         .await

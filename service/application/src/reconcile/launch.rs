@@ -25,10 +25,16 @@ impl Pass<'_> {
             &self.draft.state,
             progress.restore.clone().unwrap_or_default(),
         );
-        let chosen = record::resolve(state, &self.draft.snapshots, &restore, None)
-            .ok()
-            .flatten()
-            .map(|point| point.path);
+        let chosen = record::resolve(
+            &self.draft.name,
+            state,
+            &self.draft.snapshots,
+            &restore,
+            None,
+        )
+        .ok()
+        .flatten()
+        .map(|point| point.path);
         let replaces_state = state
             .resume
             .as_ref()
@@ -48,7 +54,13 @@ impl Pass<'_> {
     pub(super) fn launch(&mut self, progress: &mut v1::OperationProgress) {
         debug_assert!(!self.draft.state.job_active);
         let restore = progress.restore.clone().unwrap_or_default();
-        let point = record::resolve(&self.draft.state, &self.draft.snapshots, &restore, None);
+        let point = record::resolve(
+            &self.draft.name,
+            &self.draft.state,
+            &self.draft.snapshots,
+            &restore,
+            None,
+        );
         let outcome = match (point, self.prepare(progress, restore)) {
             (
                 Ok(point),

@@ -45,7 +45,7 @@ impl Draft {
             return Err(Refusal::Invalid(message.to_owned()));
         }
         let Some(snapshot) = self.snapshot_mut(&change.snapshot) else {
-            return Err(Refusal::NoSnapshot(change.snapshot.clone()));
+            return Err(Refusal::no_snapshot(&self.name, &change.snapshot));
         };
         edit(&mut snapshot.tags, &change.set_tags, &change.remove_tags);
         check_tags(&snapshot.tags)

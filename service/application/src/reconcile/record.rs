@@ -243,7 +243,7 @@ impl RecordExt for v1::ApplicationRecord {
         restore: &v1::Restore,
         job: Option<&v1::JobRecord>,
     ) -> Result<Option<v1::RestorePoint>, Refusal> {
-        resolve(self.state(), &self.snapshots, restore, job)
+        resolve(&self.name, self.state(), &self.snapshots, restore, job)
     }
 }
 
@@ -343,6 +343,7 @@ fn chosen<'a>(state: &'a v1::ApplicationState, requested: &'a v1::Restore) -> &'
 }
 
 pub(super) fn resolve(
+    application: &str,
     state: &v1::ApplicationState,
     snapshots: &[v1::ApplicationSnapshot],
     requested: &v1::Restore,
@@ -356,7 +357,7 @@ pub(super) fn resolve(
     let mut point = match restore.kind() {
         RestoreKind::Unspecified | RestoreKind::Latest => latest(state, job),
         RestoreKind::None => None,
-        RestoreKind::Snapshot => Some(of_snapshot(snapshots, &restore.source)?),
+        RestoreKind::Snapshot => Some(of_snapshot(application, snapshots, &restore.source)?),
         RestoreKind::StandaloneSnapshot => Some(v1::RestorePoint {
             path: restore.resolved_path.clone(),
             ..Default::default()
@@ -383,11 +384,12 @@ pub(super) fn resolve(
 }
 
 fn of_snapshot(
+    application: &str,
     snapshots: &[v1::ApplicationSnapshot],
     name: &str,
 ) -> Result<v1::RestorePoint, Refusal> {
     match snapshots.iter().find(|it| it.name == name) {
-        None => Err(Refusal::NoSnapshot(name.to_owned())),
+        None => Err(Refusal::no_snapshot(application, name)),
         Some(it) if it.status() != SnapshotStatus::Ready => {
             Err(Refusal::SnapshotNotReady(name.to_owned()))
         }

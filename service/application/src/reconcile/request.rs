@@ -8,8 +8,6 @@ use weir_proto::v1;
 use super::MetadataChange;
 
 const LIST_APPLICATIONS: &str = "`weir app list`";
-const LIST_VERSIONS: &str = "`weir app history NAME`";
-const LIST_SNAPSHOTS: &str = "`weir app snapshots NAME`";
 const ADD_CODE: &str = "deploy code before it runs";
 const CHOOSE_VERSION: &str = "choose a version with `--to`";
 
@@ -173,8 +171,8 @@ pub enum Refusal {
     WrongStatus { found: String, allowed: String },
     #[error("application '{0}' has no code; {ADD_CODE}")]
     NoCode(String),
-    #[error("version {0} not found; {LIST_VERSIONS} lists the versions that are kept")]
-    NoVersion(u64),
+    #[error("version {number} not found; {list} lists the versions that are kept", list = history_command(.application))]
+    NoVersion { application: String, number: u64 },
     #[error("no earlier version has run; {CHOOSE_VERSION}")]
     NoPreviousVersion,
     #[error("application '{0}' is not running; start it with {start}", start = start_command(.0))]
@@ -183,8 +181,11 @@ pub enum Refusal {
         "application '{0}' is already running; stop it before starting it from different state"
     )]
     AlreadyRunning(String),
-    #[error("snapshot '{0}' not found; {LIST_SNAPSHOTS} lists the snapshots")]
-    NoSnapshot(String),
+    #[error("snapshot '{snapshot}' not found; {list} lists the snapshots", list = snapshots_command(.application))]
+    NoSnapshot {
+        application: String,
+        snapshot: String,
+    },
     #[error("snapshot '{0}' already exists; choose another name or delete it first")]
     SnapshotExists(String),
     #[error("snapshot '{0}' is still being created, has failed or is being deleted")]
@@ -209,6 +210,20 @@ pub enum Refusal {
 }
 
 impl Refusal {
+    pub fn no_version(application: &str, number: u64) -> Self {
+        Self::NoVersion {
+            application: application.to_owned(),
+            number,
+        }
+    }
+
+    pub fn no_snapshot(application: &str, snapshot: &str) -> Self {
+        Self::NoSnapshot {
+            application: application.to_owned(),
+            snapshot: snapshot.to_owned(),
+        }
+    }
+
     pub fn code(&self) -> ErrorCode {
         match self {
             Self::NoApplication(_) => ErrorCode::NoApplication,
@@ -227,9 +242,9 @@ impl Refusal {
             Self::VersionMismatch { .. } => ErrorCode::WrongVersion,
             Self::WrongCreationTime(_) => ErrorCode::WrongCreationTime,
             Self::NoCode(_) => ErrorCode::NoCode,
-            Self::NoVersion(_) => ErrorCode::NoVersion,
+            Self::NoVersion { .. } => ErrorCode::NoVersion,
             Self::NoPreviousVersion => ErrorCode::NoPreviousVersion,
-            Self::NoSnapshot(_) => ErrorCode::NoSnapshot,
+            Self::NoSnapshot { .. } => ErrorCode::NoSnapshot,
             Self::SnapshotExists(_) => ErrorCode::SnapshotExists,
             Self::SnapshotNotReady(_) => ErrorCode::SnapshotNotReady,
             Self::SnapshotInUse(_) | Self::Borrowed { .. } => ErrorCode::SnapshotInUse,
@@ -243,8 +258,12 @@ impl Refusal {
     fn remedy(&self) -> Option<Remedy> {
         Some(match self {
             Self::NoApplication(_) => Action::ListApplications.worded(LIST_APPLICATIONS),
-            Self::NoVersion(_) => Action::ListVersions.worded(LIST_VERSIONS),
-            Self::NoSnapshot(_) => Action::ListSnapshots.worded(LIST_SNAPSHOTS),
+            Self::NoVersion { application, .. } => {
+                Action::ListVersions.worded(history_command(application))
+            }
+            Self::NoSnapshot { application, .. } => {
+                Action::ListSnapshots.worded(snapshots_command(application))
+            }
             Self::NoCode(_) => Action::AddCode.worded(ADD_CODE),
             Self::NoPreviousVersion => Action::ChooseVersion.worded(CHOOSE_VERSION),
             Self::NotRunning(name) => Action::StartApplication.worded(start_command(name)),
@@ -259,6 +278,14 @@ impl From<Refusal> for Problem {
         let problem = Self::new(refusal.code(), refusal.to_string());
         refusal.remedy().into_iter().fold(problem, Self::marking)
     }
+}
+
+fn history_command(name: &str) -> String {
+    format!("`weir app history {name}`")
+}
+
+fn snapshots_command(name: &str) -> String {
+    format!("`weir app snapshots {name}`")
 }
 
 fn start_command(name: &str) -> String {

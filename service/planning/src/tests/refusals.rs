@@ -158,7 +158,7 @@ async fn invalid_code() {
         (
             |request| (request.code, request.code_from_version) = (Vec::new(), 9),
             ErrorCode::NoVersion,
-            "9",
+            "version 9 not found; `weir app history orders`",
         ),
         (
             |request| {
@@ -308,7 +308,7 @@ async fn state_that_is_missing_or_does_not_fit() {
         (
             |request| request.restore = Some(restore(Kind::Snapshot, "monday")),
             ErrorCode::NoSnapshot,
-            "monday",
+            "snapshot 'monday' not found; `weir app snapshots orders`",
         ),
         (
             |request| request.restore = Some(restore(Kind::Savepoint, "s3://a/b")),

@@ -118,7 +118,7 @@ impl Intake<'_> {
         standalone: bool,
     ) -> Result<Answer, Refusal> {
         let Some(snapshot) = self.record.snapshot(name) else {
-            return Err(Refusal::NoSnapshot(name.to_owned()));
+            return Err(Refusal::no_snapshot(self.record.application_name(), name));
         };
         if created_ms != 0 && created_ms != snapshot.created_ms {
             return Err(Refusal::WrongCreationTime(format!("snapshot '{name}'")));
@@ -146,7 +146,7 @@ impl Intake<'_> {
         is_canonical: bool,
     ) -> Result<Answer, Refusal> {
         let Some(snapshot) = self.record.snapshot(name) else {
-            return Err(Refusal::NoSnapshot(name.to_owned()));
+            return Err(Refusal::no_snapshot(self.record.application_name(), name));
         };
         let request_id = &self.request.request_id;
         let mut known = snapshot.operations.iter();

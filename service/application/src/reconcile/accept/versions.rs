@@ -108,7 +108,7 @@ impl Intake<'_> {
             chosen => chosen,
         };
         if self.record.version(version).is_none() {
-            return Err(Refusal::NoVersion(version));
+            return Err(Refusal::no_version(&self.record.name, version));
         }
         let mut progress = self.switch(Kind::Rollback, version, restore)?;
         // A failed application is meant to run; a stopped one stays stopped.
