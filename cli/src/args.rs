@@ -4,6 +4,7 @@ mod program;
 mod properties;
 pub mod settings;
 
+use std::ops::Deref;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -25,6 +26,8 @@ pub const VERSION: &str = concat!(
     env!("WEIR_BUILD_KIND"),
     ")"
 );
+
+pub const JOB_MANAGER_VARIABLE: &str = "WEIR_JOBMANAGER_ADDRESS";
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Global options")]
@@ -136,15 +139,29 @@ impl From<OutputFormat> for RowFormat {
 }
 
 #[derive(Debug, Clone, Args)]
-pub struct ClusterCommand {
+pub struct JobManagers {
     /// Comma-separated job managers. Default: from the configuration, else 127.0.0.1:6123.
     #[arg(
         long,
         value_name = "HOST:PORT",
-        env = "WEIR_JOBMANAGER_ADDRESS",
+        env = JOB_MANAGER_VARIABLE,
         value_delimiter = ','
     )]
-    pub jobmanager: Vec<String>,
+    jobmanager: Vec<String>,
+}
+
+impl Deref for JobManagers {
+    type Target = [String];
+
+    fn deref(&self) -> &[String] {
+        &self.jobmanager
+    }
+}
+
+#[derive(Debug, Clone, Args)]
+pub struct ClusterCommand {
+    #[command(flatten)]
+    pub jobmanager: JobManagers,
     /// Output format.
     #[arg(long, value_enum, default_value_t = OutputFormat::Text)]
     pub format: OutputFormat,

@@ -15,10 +15,7 @@ use crate::output::terminal::notice;
 
 /// Does not connect yet. Without `addresses`, uses the job managers of the configuration.
 pub fn connect(config: &Config, addresses: &[String]) -> anyhow::Result<Cluster> {
-    let addresses = match addresses {
-        [] => configured_addresses(config),
-        given => given.to_vec(),
-    };
+    let addresses = given_or_configured(config, addresses);
     let credentials = weir_access::client_credentials(config)?;
     for address in &addresses {
         if let Some(warning) = weir_access::plain_text_warning(&credentials, address) {
@@ -35,6 +32,13 @@ fn warn(Outage { cause, remaining }: Outage<'_>) {
     notice(&format!(
         "warning: the job manager is unavailable, retrying for {seconds:.0} s: {cause}"
     ));
+}
+
+pub fn given_or_configured(config: &Config, addresses: &[String]) -> Vec<String> {
+    match addresses {
+        [] => configured_addresses(config),
+        given => given.to_vec(),
+    }
 }
 
 /// The job managers that a configuration names, whichever role it was written for. Never empty.

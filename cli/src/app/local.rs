@@ -20,9 +20,9 @@ use weir_planning::context::{PlannerTask, SqlPlanner};
 use weir_planning::local::{Local, LocalScript};
 use weir_planning::properties;
 use weir_proto::v1;
-use weir_session::Cluster;
 use weir_session::preview::Preview;
-use weir_sql::Environment;
+use weir_session::{CatalogCopy, Cluster};
+use weir_sql::{Environment, SharedCatalog};
 
 use super::args::Overrides;
 use super::definition::Definition;
@@ -66,7 +66,10 @@ impl LocalApplication {
         Ok(Self {
             definition,
             spec,
-            planner: LocalPlanner { java },
+            planner: LocalPlanner {
+                java,
+                catalog: SharedCatalog::default(),
+            },
         })
     }
 
@@ -92,6 +95,7 @@ impl LocalApplication {
     async fn hosted(
         &self,
         config: &Config,
+        venue: Venue<'_>,
         savepoint: Option<&str>,
     ) -> anyhow::Result<Option<Hosted>> {
         let script = String::from_utf8(self.definition.code()?)?;
@@ -103,9 +107,7 @@ impl LocalApplication {
         let (files, properties) = (self.definition.files(), properties(&self.spec));
         let files: Vec<&Path> = files.iter().map(AsRef::as_ref).collect();
         let script = Script::new(&script, &files, options, Some(&properties));
-        let found = script
-            .hosted(Venue::Local(config), Some(&self.planner.java))
-            .await;
+        let found = script.hosted(venue, Some(&self.planner.java)).await;
         found.map_err(|error| self.definition.explain(error))
     }
 
@@ -121,9 +123,10 @@ impl LocalApplication {
     }
 }
 
-/// Plans in this process, without a shared catalog or limits on paths.
+/// Plans in this process, without limits on paths.
 struct LocalPlanner {
     java: Arc<Resolver>,
+    catalog: SharedCatalog,
 }
 
 #[async_trait]
@@ -131,6 +134,7 @@ impl SqlPlanner for LocalPlanner {
     async fn run(&self, _profile: &str, task: PlannerTask) -> weir_planning::Result<()> {
         let environment = Environment {
             java: Some(self.java.clone()),
+            catalog: self.catalog.clone(),
             ..Environment::default()
         };
         task(environment).map_err(|error| weir_planning::Error::Failed(error.into()))
@@ -150,19 +154,25 @@ impl SqlPlanner for LocalPlanner {
     }
 }
 
+/// The script can use the shared catalog of `service`.
 async fn plan_preview(
     config: &Config,
     path: &Path,
     overrides: Overrides,
+    service: Option<&Cluster>,
 ) -> anyhow::Result<LocalPreview> {
-    let application = LocalApplication::read(config, path, overrides)?;
+    let mut application = LocalApplication::read(config, path, overrides)?;
     let path = path.display();
     ensure!(
         !application.is_program(),
         "{path}: tests and previews of Flink programs are not supported, because their tables \
          cannot be replaced; use `weir job run --local`"
     );
-    if let Some(Hosted { warning, .. }) = application.hosted(config, None).await? {
+    if let Some(service) = service {
+        application.planner.catalog = CatalogCopy::default().read(service).await?;
+    }
+    let venue = service.map_or(Venue::Local(config), Venue::Cluster);
+    if let Some(Hosted { warning, .. }) = application.hosted(config, venue, None).await? {
         bail!(
             "{path}: tests and previews are not supported, because {warning}; use `weir job run --local`"
         );

@@ -12,7 +12,7 @@ use weir_session::column_list;
 
 use crate::args::NameArgs;
 use crate::args::{ClusterCommand, OutputFormat, ResultMode, SqlCommand};
-use crate::client::{configured_addresses, connect};
+use crate::client::{connect, given_or_configured};
 use crate::output::listing::{lines, table, time};
 use crate::output::terminal::{notice, printable};
 
@@ -66,11 +66,7 @@ async fn query(
         parallelism: Some(1),
         settings: Vec::new(),
         property: Vec::new(),
-        jobmanager: if cluster.jobmanager.is_empty() {
-            configured_addresses(config)
-        } else {
-            cluster.jobmanager
-        },
+        jobmanager: given_or_configured(config, &cluster.jobmanager),
         flink: None,
         quiet: false,
     };

@@ -5,7 +5,6 @@ use serde_json::Value;
 use weir_application::health::without_stack_frames;
 use weir_application::reconcile::VersionExt as _;
 use weir_application::spec::SpecExt;
-use weir_common::failure::FailureLocation;
 use weir_proto::v1;
 use weir_proto::v1::application_health::Condition;
 use weir_proto::v1::application_operation::{Kind, Status};
@@ -14,8 +13,7 @@ use weir_status::application::{self as json, condition_name, short, status_name}
 
 use super::backfill;
 use crate::client::jobs::state_name;
-use crate::output::listing::wrap;
-use crate::output::listing::{fit, lines, table, time};
+use crate::output::listing::{fit, lines, table, time, with_command_apart, wrap};
 use crate::output::row_problems;
 use crate::output::terminal::{Stream, notice, printable};
 use crate::output::units::{bytes, duration};
@@ -149,24 +147,6 @@ pub fn status(response: &v1::GetApplicationResponse) -> String {
     let fields = fields.map(|(label, value)| format!("{label}: {}", printable(&value)));
     let all = std::iter::once(headline(&summary)).chain(fields);
     Vec::from_iter(all.map(|line| with_command_apart(&line, columns))).join("\n")
-}
-
-/// Wraps a line, but gives a command in it a line of its own, from which it can be copied.
-fn with_command_apart(line: &str, columns: Option<usize>) -> String {
-    let (text, place) = FailureLocation::split(line).map_or((line, ""), |(text, _)| {
-        (text, line.strip_prefix(text).unwrap_or_default())
-    });
-    match text.split_once(" run: weir ") {
-        Some((advice, command)) => {
-            let parts = [
-                wrap(&format!("{advice} run:"), columns),
-                format!("weir {command}"),
-                place.trim().to_owned(),
-            ];
-            parts.join("\n    ").trim_end().to_owned()
-        }
-        None => wrap(line, columns),
-    }
 }
 
 fn backups(
@@ -480,12 +460,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_command_is_never_wrapped_or_followed_by_other_text() {
-        let line = "cause: bad record. To skip it, run: weir app skip-record orders --offset 7 [operator 'Source', subtask 0 on a:1]";
-        let text = with_command_apart(line, Some(20));
-        assert!(
-            text.contains("run:\n    weir app skip-record orders --offset 7\n    [operator"),
-            "{text}"
-        );
+    fn the_color_of_the_health_shows_how_urgent_it_is() {
+        for (condition, text, color) in [
+            (Condition::Healthy, "healthy", Color::DarkGreen),
+            (Condition::Lagging, "lagging", Color::DarkYellow),
+            (Condition::Failed, "failed", Color::DarkRed),
+        ] {
+            let health = v1::ApplicationHealth {
+                condition: condition.into(),
+                ..Default::default()
+            };
+            assert_eq!(health_cell(&health), Cell::new(text).fg(color));
+        }
     }
 }

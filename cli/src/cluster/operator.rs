@@ -7,6 +7,7 @@ use weir_common::config::Config;
 use weir_common::units::parse_duration_ms;
 use weir_kubernetes::{Operator, OperatorOptions};
 
+use crate::args::JobManagers;
 use crate::client;
 use crate::process::Interrupts;
 use crate::process::metrics_http::{self, Readiness};
@@ -16,14 +17,8 @@ const POLL_INTERVAL_MAX_MS: u64 = 3_600_000;
 
 #[derive(Debug, Clone, Args)]
 pub struct OperatorArgs {
-    /// Comma-separated job managers. Default: those of the configuration.
-    #[arg(
-        long,
-        value_name = "HOST:PORT",
-        value_delimiter = ',',
-        env = "WEIR_JOBMANAGER_ADDRESS"
-    )]
-    pub jobmanager: Vec<String>,
+    #[command(flatten)]
+    pub jobmanager: JobManagers,
     /// Comma-separated namespaces to watch. Default: the operator's own.
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     pub namespace: Vec<String>,
@@ -44,10 +39,7 @@ fn poll_interval(text: &str) -> Result<Duration, &'static str> {
 }
 
 pub async fn run(config: Config, args: OperatorArgs) -> anyhow::Result<()> {
-    let jobmanagers = match args.jobmanager.is_empty() {
-        true => client::configured_addresses(&config),
-        false => args.jobmanager,
-    };
+    let jobmanagers = client::given_or_configured(&config, &args.jobmanager);
     let credentials = weir_access::client_credentials(&config)?;
     for address in &jobmanagers {
         if let Some(warning) = weir_access::plain_text_warning(&credentials, address) {

@@ -9,7 +9,7 @@ use anyhow::{Context, anyhow};
 use clap::{Args, ValueHint};
 use weir_common::config::Config;
 
-use crate::args::Shared;
+use crate::args::{JobManagers, Shared};
 use crate::client::configured_addresses;
 
 /// Unlike `python -m`, this imports nothing from the working directory, and explains a missing package.
@@ -25,19 +25,17 @@ except ImportError as error:
 main(sys.argv[1:])
 "#;
 
+const JOB_MANAGER_HELP: &str =
+    "Comma-separated job managers. Default: the local service, which is started if necessary";
+
 #[derive(Debug, Clone, Args)]
+#[command(mut_arg("jobmanager", |flag| flag.help(JOB_MANAGER_HELP)))]
 pub struct StudioArgs {
     /// Directory of notebooks, or a notebook to open [default: the current directory].
     #[arg(value_name = "PATH", value_hint = ValueHint::AnyPath)]
     pub path: Option<PathBuf>,
-    /// Comma-separated job managers. Default: the local service, which is started if necessary.
-    #[arg(
-        long,
-        value_name = "HOST:PORT",
-        env = "WEIR_JOBMANAGER_ADDRESS",
-        value_delimiter = ','
-    )]
-    pub jobmanager: Vec<String>,
+    #[command(flatten)]
+    pub jobmanager: JobManagers,
     /// Data directory of a service that this command starts [default: weir-data].
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     pub data_dir: Option<PathBuf>,

@@ -12,7 +12,7 @@ use weir_sql::hosting::script_jars;
 
 use crate::app::{self, local_settings};
 use crate::args::settings::{self, Preamble};
-use crate::args::{OutputFormat, ResultMode, RunCommand, SqlCommand};
+use crate::args::{JOB_MANAGER_VARIABLE, OutputFormat, ResultMode, RunCommand, SqlCommand};
 use crate::client::connect;
 use crate::client::jobs::{absolute, has_ended, state_name};
 use crate::code::java::Resolver;
@@ -26,7 +26,7 @@ use crate::output::terminal::notice;
 
 pub async fn run(config: Config, command: RunCommand) -> anyhow::Result<()> {
     // --local does override a cluster that the environment names.
-    let from_environment = std::env::var("WEIR_JOBMANAGER_ADDRESS").unwrap_or_default();
+    let from_environment = std::env::var(JOB_MANAGER_VARIABLE).unwrap_or_default();
     let cluster = command.cluster.jobmanager.join(",");
     ensure!(
         !command.local || cluster.is_empty() || cluster == from_environment,

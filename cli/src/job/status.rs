@@ -10,7 +10,7 @@ use weir_proto::v1;
 
 use crate::args::{JobCommand, OutputFormat};
 use crate::client::connect;
-use crate::output::listing::wrap;
+use crate::output::listing::with_command_apart;
 use crate::output::terminal::Stream;
 
 pub async fn run(config: &Config, command: JobCommand) -> anyhow::Result<()> {
@@ -29,7 +29,11 @@ pub async fn run(config: &Config, command: JobCommand) -> anyhow::Result<()> {
 /// be searched.
 fn text(answer: &v1::GetJobResponse, columns: Option<usize>) -> String {
     let lines = findings::lines(answer).into_iter();
-    let lines: Vec<_> = lines.map(|line| wrap(&line, columns)).collect();
+    let fitted = |line: String| match columns {
+        Some(_) => with_command_apart(&line, columns),
+        None => line,
+    };
+    let lines: Vec<_> = lines.map(fitted).collect();
     let mut sections = vec![lines.join("\n")];
     sections.extend(tables::all(answer, columns));
     sections.join("\n\n")

@@ -7,7 +7,8 @@ use weir_application::spec::SpecError;
 use weir_common::problem::{Action, ErrorCode, Problem, with_causes};
 use weir_sql::SqlError;
 
-use crate::output::terminal::notice;
+use crate::output::listing::with_command_apart;
+use crate::output::terminal::{is_interactive, notice};
 
 static AS_JSON: AtomicBool = AtomicBool::new(false);
 
@@ -22,6 +23,8 @@ pub fn print(error: &anyhow::Error) {
         to_json(error).to_string()
     } else if error.is::<Interrupted>() {
         message(error)
+    } else if is_interactive() {
+        with_command_apart(&format!("error: {}", message(error)), None)
     } else {
         format!("error: {}", message(error))
     });

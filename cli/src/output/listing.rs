@@ -2,6 +2,7 @@
 
 use comfy_table::{ColumnConstraint, ContentArrangement, Table, presets};
 use unicode_width::UnicodeWidthStr;
+use weir_common::failure::FailureLocation;
 
 pub fn table(header: &[&str]) -> Table {
     let mut table = Table::new();
@@ -58,4 +59,39 @@ pub fn wrap(line: &str, columns: Option<usize>) -> String {
         width += word.width();
     }
     text
+}
+
+/// Wraps a line, but gives a command in it a line of its own, from which it can be copied.
+pub fn with_command_apart(line: &str, columns: Option<usize>) -> String {
+    let (text, place) = FailureLocation::split(line).map_or((line, ""), |(text, _)| {
+        (text, line.strip_prefix(text).unwrap_or_default())
+    });
+    // The advice comes last, and the text before it may quote a record.
+    match text.rsplit_once(" run: weir ") {
+        Some((advice, command)) => {
+            let parts = [
+                wrap(&format!("{advice} run:"), columns),
+                format!("weir {command}"),
+                place.trim().to_owned(),
+            ];
+            parts.join("\n    ").trim_end().to_owned()
+        }
+        None => wrap(line, columns),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_command_is_never_wrapped_or_followed_by_other_text() {
+        let line = "cause: bad record 'a run: weir b'. To skip it, run: weir app skip-record orders --offset 7 [operator 'Source', subtask 0 on a:1]";
+        let text = with_command_apart(line, Some(20));
+        assert!(
+            text.contains("run:\n    weir app skip-record orders --offset 7\n    [operator"),
+            "{text}"
+        );
+        assert!(!with_command_apart(line, None).contains("\n    weir b"));
+    }
 }

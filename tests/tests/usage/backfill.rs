@@ -56,13 +56,27 @@ fn a_backfill_is_offered_planned_cancelled_and_completed() {
     let service = Service::with_conf(&[("applications.rollback_window_ms", "500")]).unwrap();
     service.write("input/1.csv", "100\n200\n400\n");
     let first = script(&service, "n % 2", "SUM(n)");
+    service.write("sums.sql", &first);
+    let outlook = service.app(&["deploy", "sums.sql", "--dry-run"]);
+    assert_says(outlook.fine(), "would be created");
+    assert!(!outlook.out.contains("rebuild"), "{outlook:?}");
     service
         .deploy("sums", &first, "checkpoints: {interval: 500ms}")
         .fine();
     wait_for_row(&service, "[0, 700]");
-    service.app(&["cancel", "sums"]).refuses(&["backfill"]);
+    assert_logs_omit_checkpoints(&service);
+    for command in ["cancel-backfill", "cancel"] {
+        service.app(&[command, "sums"]).refuses(&["backfill"]);
+    }
 
     let deploy = |flags: &[&str]| service.app(&[&["deploy", "sums.yaml"], flags].concat());
+    service.write(
+        "sums.sql",
+        first.replace("GROUP BY", "WHERE n > 0 GROUP BY"),
+    );
+    let allowance = "execution.state-recovery.allow-changed-filters=true";
+    deploy(&[]).refuses(&[&format!("`--set {allowance}`")]);
+    deploy(&["--dry-run", "--set", allowance]).fine();
     service.write("sums.sql", script(&service, "n % 2", "SUM(n) + MAX(n)"));
     assert_says(deploy(&["--dry-run"]).fine(), "deploy with --backfill");
     service.write("sums.sql", script(&service, "n % 3", "SUM(n)"));
@@ -75,6 +89,16 @@ fn a_backfill_is_offered_planned_cancelled_and_completed() {
     assert_eq!(done["operation"]["backfill"], true, "{done}");
     assert_says(done["backfill"]["sinks"][0].as_str().unwrap(), "totals");
     wait_for_row(&service, "[1, 500]");
+}
+
+fn assert_logs_omit_checkpoints(service: &Service) {
+    let routine = "checkpoint is complete";
+    eventually(routine, TIMEOUT, || {
+        service.log_text().contains(routine).then_some(())
+    })
+    .unwrap();
+    let logs = service.app(&["logs", "sums"]);
+    assert!(!logs.fine().contains(routine), "{logs:?}");
 }
 
 fn interrupt_and_cancel(service: &Service) {

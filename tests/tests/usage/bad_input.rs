@@ -89,6 +89,17 @@ fn what_is_not_built_is_refused_by_name() {
 }
 
 #[test]
+fn a_window_behind_a_regular_join_suggests_a_lookup() {
+    sql(
+        "CREATE TABLE sales (k INT, ts TIMESTAMP(3), WATERMARK FOR ts AS ts) WITH ('connector' = 'datagen');
+         CREATE TABLE shops (id INT) WITH ('connector' = 'datagen');
+         CREATE VIEW joined AS SELECT ts FROM sales JOIN shops ON k = id;
+         SELECT * FROM TUMBLE(TABLE joined, DESCRIPTOR(ts), INTERVAL '1' MINUTE);",
+    )
+    .refuses(&["requires a time attribute", "FOR SYSTEM_TIME AS OF"]);
+}
+
+#[test]
 fn updates_into_a_sink_that_only_appends_are_refused() {
     let said = on_table(
         "CREATE TABLE o (b STRING, n BIGINT) WITH ('connector' = 'filesystem', 'path' = '/tmp/never', 'format' = 'json');

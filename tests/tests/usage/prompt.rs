@@ -82,6 +82,21 @@ fn tab_completes_keywords_tables_columns_functions_and_settings() {
 }
 
 #[test]
+fn a_local_session_mentions_the_service_that_the_environment_names() {
+    for address in ["127.0.0.1:1", ""] {
+        let home = tempfile::tempdir().unwrap();
+        let command = format!(
+            "env WEIR_JOBMANAGER_ADDRESS={address} {} sql -e 'SHOW TABLES'",
+            weir_binary().display()
+        );
+        let mut terminal = Terminal::start(&command, home.path()).unwrap();
+        assert_eq!(terminal.ends(WAIT), Some(0), "{}", terminal.transcript());
+        let text = terminal.transcript();
+        assert_eq!(text.contains("runs locally"), !address.is_empty(), "{text}");
+    }
+}
+
+#[test]
 fn only_the_owner_can_read_the_history() {
     for existing in [false, true] {
         let home = tempfile::tempdir().unwrap();

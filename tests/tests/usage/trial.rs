@@ -5,6 +5,7 @@ use std::path::Path;
 use tempfile::TempDir;
 use weir_tests::process::weir;
 use weir_tests::said::{Said, said};
+use weir_tests::service::Service;
 
 const SCRIPT: &str = "
 CREATE TABLE orders (shop INT, amount INT, note STRING)
@@ -127,6 +128,11 @@ fn a_changelog_is_joined_with_values() {
          SELECT label FROM stock JOIN (VALUES (1, 'one'), (2, 'two')) AS v (n, label) ON id = n;",
     );
     project.run("test test.yaml").fine();
+    project.run("test .").refuses(&["no tests in"]);
+    project.write("app.test.yaml", &project.read("test.yaml"));
+    for line in ["test", "test ."] {
+        project.run(line).fine();
+    }
 }
 
 #[test]
@@ -224,6 +230,49 @@ fn a_preview_writes_nothing() {
         assert!(result.fine().contains(table), "{result:?}");
     }
     assert!(!project.has_output());
+}
+
+#[test]
+fn a_preview_explains_an_empty_sink_but_not_an_empty_dead_letter_table() {
+    for condition in ["id > 0", "id > 1"] {
+        let project = Project::new(&[]);
+        std::fs::create_dir(project.0.path().join("ids")).unwrap();
+        project.write("ids/1.csv", "1\n");
+        let script = format!(
+            "CREATE TABLE s (id INT) WITH ('connector' = 'filesystem', 'path' = 'ids', 'format' = 'csv',
+               'source.monitor-interval' = '1 s');
+             CREATE TABLE o (id INT) WITH ('connector' = 'blackhole');
+             CREATE TABLE letters (reason STRING) WITH ('connector' = 'blackhole');
+             SET 'table.exec.dead-letter-table' = 'letters';
+             INSERT INTO o SELECT id FROM s WHERE {condition};"
+        );
+        project.write("app.sql", &script);
+        let result = project.run("app preview app.sql --duration 3s --format json");
+        let letters = r#"{"table": "letters", "complete": false, "rows": []}"#;
+        assert!(result.fine().contains(letters), "{result:?}");
+        // On a busy machine, the row may not arrive in time.
+        let lacks_row = !result.out.contains(r#"{"id": 1}"#);
+        assert_eq!(result.err.contains("no rows yet"), lacks_row, "{result:?}");
+    }
+}
+
+#[test]
+fn a_preview_reads_the_shared_catalog_on_request() {
+    let service = Service::start().unwrap();
+    let table = format!(
+        "CREATE TABLE payments (n INT) WITH ('connector' = 'filesystem', 'path' = '{}', 'format' = 'csv')",
+        service.write("payments.csv", "7\n").display()
+    );
+    service.weir(&["sql", "-e", &table]).fine();
+    let script = service.write("app.sql", "SELECT n FROM payments;");
+    let mut alone = weir();
+    alone.args(["app", "preview"]).arg(script);
+    said(alone.env("WEIR_JOBMANAGER_ADDRESS", &service.grpc)).refuses(&[
+        "unknown table 'payments'",
+        &format!("`--jobmanager {}`", service.grpc),
+    ]);
+    let preview = service.app_json(&["preview", "app.sql", "--duration", "60s"]);
+    assert_eq!(preview["rows"][0]["n"], 7, "{preview}");
 }
 
 #[test]

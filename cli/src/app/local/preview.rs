@@ -9,6 +9,7 @@ use clap::Args;
 use clap::ValueHint::FilePath;
 use serde_json::json;
 use weir_common::config::Config;
+use weir_common::problem::ErrorCode;
 use weir_common::settings::TIME_ZONE;
 use weir_expr::Zone;
 use weir_session::executor::Table;
@@ -17,10 +18,10 @@ use weir_trial::{SinkTable, Sinks, Style};
 use super::sample::{End, sample};
 use super::{LocalPreview, plan_preview};
 use crate::app::args::Overrides;
-use crate::args::ProgramArgs;
-use crate::args::duration;
-use crate::args::{OutputFormat, RowFormat};
+use crate::args::{JOB_MANAGER_VARIABLE, OutputFormat, ProgramArgs, RowFormat, duration};
+use crate::client::{configured_addresses, connect};
 use crate::develop::sql::print_rows;
+use crate::output::errors::{message, problem_of, reported};
 use crate::output::terminal::{notice, printable};
 use crate::process::Interrupts;
 
@@ -47,6 +48,9 @@ pub struct PreviewArgs {
     /// Replace all runtime properties with those of a JSON file in MSF's format.
     #[arg(long, value_name = "FILE", value_hint = FilePath)]
     properties: Option<PathBuf>,
+    /// Comma-separated job managers of a cluster whose shared catalog the script uses.
+    #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
+    jobmanager: Vec<String>,
     /// Output format.
     #[arg(long, value_enum, default_value_t = OutputFormat::Text)]
     format: OutputFormat,
@@ -62,7 +66,15 @@ pub async fn run(config: &Config, args: PreviewArgs) -> anyhow::Result<()> {
         },
         ..Overrides::default()
     };
-    let LocalPreview { plan, _java } = plan_preview(config, &args.file, overrides).await?;
+    let service = match args.jobmanager.as_slice() {
+        [] => None,
+        addresses => Some(connect(config, addresses)?),
+    };
+    let planned = plan_preview(config, &args.file, overrides, service.as_ref()).await;
+    let LocalPreview { plan, _java } = match planned {
+        Err(error) if service.is_none() => return Err(with_catalog_hint(config, error)),
+        planned => planned?,
+    };
     let zone = plan.graph.options.get(TIME_ZONE.key);
     let style = match args.format {
         OutputFormat::Text => {
@@ -115,6 +127,24 @@ pub async fn run(config: &Config, args: PreviewArgs) -> anyhow::Result<()> {
         );
     }
     Ok(())
+}
+
+/// A preview asks a service only on request, because it reads the tables with the user's credentials.
+fn with_catalog_hint(config: &Config, error: anyhow::Error) -> anyhow::Error {
+    let Some(problem) = problem_of(&error).filter(|problem| {
+        problem.code == ErrorCode::SqlUnknownName && problem.message.contains("unknown table '")
+    }) else {
+        return error;
+    };
+    let address = std::env::var(JOB_MANAGER_VARIABLE)
+        .ok()
+        .filter(|address| !address.is_empty())
+        .unwrap_or_else(|| configured_addresses(config).join(","));
+    let text = format!(
+        "{}\n  if it is in the shared catalog, add `--jobmanager {address}`",
+        message(&error)
+    );
+    reported(text, problem)
 }
 
 /// The first rows of an updating table can still change.

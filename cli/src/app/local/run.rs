@@ -13,6 +13,7 @@ use crate::args::settings;
 use crate::args::{ClaimMode, ProgramArgs, RunCommand};
 use crate::client::jobs::absolute;
 use crate::code::program::{self, LocalProgram};
+use crate::develop::sql::hosted::Venue;
 use crate::develop::sql::{Job, JobRunner};
 use crate::output::row_problems;
 use crate::process::Interrupts;
@@ -75,7 +76,10 @@ async fn as_program(
             &ProgramArgs::default(),
             &code.context("the code must be a local file")?,
         )?
-    } else if let Some(hosted) = application.hosted(config, savepoint).await? {
+    } else if let Some(hosted) = application
+        .hosted(config, Venue::Local(config), savepoint)
+        .await?
+    {
         warn(&[hosted.warning]);
         hosted.program
     } else {

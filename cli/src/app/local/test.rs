@@ -125,7 +125,7 @@ impl Runner<'_> {
                     property: [file.properties.as_slice(), self.args.property.as_slice()].concat(),
                     ..Overrides::default()
                 };
-                new.insert(plan_preview(self.config, &case.application, overrides).await?)
+                new.insert(plan_preview(self.config, &case.application, overrides, None).await?)
             }
         };
         let plan = &preview.plan;

@@ -24,14 +24,13 @@ use weir_connectors::CONNECTORS;
 use weir_session::{CatalogCopy, Cluster};
 use weir_sql::{Session, SessionDefaults};
 
-use crate::args::SqlCommand;
-use crate::args::settings;
+use crate::args::{JOB_MANAGER_VARIABLE, SqlCommand, settings};
 use crate::client;
 use crate::client::embedded::EmbeddedCluster;
 use crate::code::java;
 use crate::code::python::{Packer, Resolver};
 use crate::output::errors::Interrupted;
-use crate::output::terminal::{notice, printable};
+use crate::output::terminal::{is_interactive, notice, printable};
 use crate::process::Interrupts;
 use background::BackgroundJobs;
 pub use job::{Job, JobRunner};
@@ -55,6 +54,9 @@ impl Input<'_> {
 
 /// The command.
 pub async fn run(config: Config, command: SqlCommand) -> anyhow::Result<()> {
+    if command.jobmanager.is_empty() && !command.quiet && is_interactive() {
+        mention_service();
+    }
     run_observed(config, command, |_| {}).await
 }
 
@@ -69,9 +71,6 @@ pub async fn run_observed(
     let embedded = start_embedded(&mut config, &command).await?;
     if let Some(embedded) = &embedded {
         observe(embedded);
-        if input.script.is_none() && !command.quiet {
-            mention_service();
-        }
     }
     let result = run_on(config, &command, &input, embedded.as_ref(), interrupts).await;
     if let Some(embedded) = embedded {
@@ -82,7 +81,8 @@ pub async fn run_observed(
 
 /// Unlike other commands, `weir sql` does not use the variable, because scripts rely on its embedded cluster.
 fn mention_service() {
-    if let Ok(address) = std::env::var("WEIR_JOBMANAGER_ADDRESS") {
+    let address = std::env::var(JOB_MANAGER_VARIABLE).unwrap_or_default();
+    if !address.is_empty() {
         notice(&format!(
             "This session runs locally. For the service and its catalog, run `weir sql --jobmanager {}`.",
             printable(&address)
