@@ -21,7 +21,6 @@ use crate::code::python::Packer;
 use crate::develop::sql;
 use crate::develop::sql::hosted::{Script, Venue};
 use crate::output::errors::asks_for_hosting;
-use crate::output::row_problems;
 use crate::output::terminal::notice;
 
 pub async fn run(config: Config, command: RunCommand) -> anyhow::Result<()> {
@@ -56,7 +55,7 @@ pub async fn run(config: Config, command: RunCommand) -> anyhow::Result<()> {
         );
     }
     if command.local {
-        return run_script_locally(config, as_sql_command(command)?).await;
+        return sql::run_input(config, as_sql_command(command)?, true).await;
     }
     let client = connect(&config, &command.cluster.jobmanager)?;
     let (files, flink_version) = (
@@ -82,14 +81,6 @@ pub async fn run(config: Config, command: RunCommand) -> anyhow::Result<()> {
     notice(&format!("warning: {}", hosted.warning));
     hosted.program.program.flink_version = flink_version;
     program::run_loaded(&config, command, hosted.program).await
-}
-
-async fn run_script_locally(config: Config, command: SqlCommand) -> anyhow::Result<()> {
-    let mut meters = weir_taskmanager::KeptMeters::default();
-    let result =
-        sql::run_observed(config, command, |embedded| meters = embedded.keep_meters()).await;
-    row_problems::warn(&meters);
-    result
 }
 
 /// `weir sql` is what runs a script in this process.

@@ -38,6 +38,12 @@ fn logs_and_unquoted_files_give_their_content() {
             "781",
         ),
         (
+            "disconnected.log",
+            "#Version: 1.0\n#Fields: date sc-status\n2026-03-04\t200\n2026-03-04\t404\n",
+            "MIN(`sc-status`)",
+            "\"200\"",
+        ),
+        (
             "flows.log",
             "version interface-id srcaddr bytes action\n2 eni-1 192.0.2.1 40 ACCEPT\n\
              2 eni-2 192.0.2.2 60 REJECT\n2 eni-3 - - -\n",

@@ -236,6 +236,12 @@ fn a_deletion_that_has_only_the_key_is_refused() {
     ];
     produce_bytes(&brokers, "key-only", &records).unwrap();
     sql(&format!("{table} SELECT SUM(qty) FROM t;")).refuses(&["offset 1", "REPLICA IDENTITY"]);
+
+    // Without a key, the order of the changes is uncertain, so the deletion can also be right.
+    let keyless = table.replace(" PRIMARY KEY NOT ENFORCED", "");
+    let said = weir_says(&["sql", "-e", &format!("{keyless} SELECT SUM(qty) FROM t;")]);
+    said.fine();
+    assert!(said.err.contains("REPLICA IDENTITY"), "{said:?}");
 }
 
 #[test]

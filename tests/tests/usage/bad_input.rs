@@ -277,3 +277,17 @@ fn deep_nesting_is_no_crash() {
     std::fs::write(&path, text).unwrap();
     weir_says(&["sql", &path.display().to_string()]).refuses(&["line 1"]);
 }
+
+#[test]
+fn a_duplicate_json_key_fails_only_a_group_that_is_emitted() {
+    let query = |having: &str| {
+        let query = format!(
+            "SET 'execution.runtime-mode' = 'batch';
+             SELECT g, JSON_OBJECTAGG(KEY k VALUE v) AS o FROM (VALUES (1, 'a', 1), (1, 'a', 2), (2, 'b', 3)) AS t (g, k, v)
+             GROUP BY g HAVING {having};"
+        );
+        weir_tests::said::weir_says(&["sql", "--quiet", "--format", "json", "-e", &query])
+    };
+    assert_eq!(query("COUNT(*) = 1").fine().lines().count(), 1);
+    query("COUNT(*) = 2").refuses(&["JSON_OBJECTAGG"]);
+}

@@ -57,24 +57,25 @@ pub async fn run(config: Config, command: SqlCommand) -> anyhow::Result<()> {
     if command.jobmanager.is_empty() && !command.quiet && is_interactive() {
         mention_service();
     }
-    run_observed(config, command, |_| {}).await
+    let warns = !command.quiet;
+    run_input(config, command, warns).await
 }
 
-/// `observe` sees the embedded cluster, if there is one, before its first job.
-pub async fn run_observed(
-    mut config: Config,
-    command: SqlCommand,
-    observe: impl FnOnce(&EmbeddedCluster),
-) -> anyhow::Result<()> {
+/// With `warns`, the row problems of an embedded cluster's jobs are printed at the end.
+pub async fn run_input(mut config: Config, command: SqlCommand, warns: bool) -> anyhow::Result<()> {
     let input = read_input(&command)?;
     let interrupts = Interrupts::catch()?;
     let embedded = start_embedded(&mut config, &command).await?;
-    if let Some(embedded) = &embedded {
-        observe(embedded);
-    }
+    let meters = embedded
+        .as_ref()
+        .filter(|_| warns)
+        .map(EmbeddedCluster::keep_meters);
     let result = run_on(config, &command, &input, embedded.as_ref(), interrupts).await;
     if let Some(embedded) = embedded {
         embedded.shutdown().await;
+    }
+    if let Some(meters) = meters {
+        crate::output::row_problems::warn(&meters);
     }
     result
 }

@@ -420,6 +420,24 @@ fn the_avro_records_around_a_bad_one_are_read() {
 }
 
 #[test]
+fn a_parquet_column_of_another_type_fails_the_file_and_not_its_rows() {
+    let lists = ListArray::from_iter_primitive::<Int32Type, _, _>([Some([Some(1)])]);
+    let rows = RecordBatch::try_from_iter([("id", Arc::new(lists) as ArrayRef)]).unwrap();
+    let file = tempfile::tempfile().unwrap();
+    let mut writer = parquet::arrow::ArrowWriter::try_new(&file, rows.schema(), None).unwrap();
+    writer.write(&rows).unwrap();
+    writer.close().unwrap();
+
+    let wanted = Arc::new(table().project(&[0]).unwrap());
+    let opened = container(&[("format", "parquet")]).open(file, &wanted, 0);
+    let error = opened.and_then(|mut rows| rows.next().unwrap()).err();
+    assert!(
+        error.as_ref().is_some_and(|error| error.contains("'id'")),
+        "{error:?}"
+    );
+}
+
+#[test]
 fn the_parquet_rows_around_a_bad_one_are_read() {
     let lists = [7, 70_000, 8, 9, 10].map(|element| Some([Some(element)]));
     let lists = ListArray::from_iter_primitive::<Int32Type, _, _>(lists);

@@ -159,6 +159,7 @@ async fn send(
         tries += 1;
         let (address, _reservation) = planner.task_manager(task).await?;
         tracing::info!(
+            target: weir_common::job_logs::ROUTINE,
             application = planner.tenant.owner,
             "asking {address} to {task}"
         );
