@@ -1,6 +1,6 @@
 //! Plans as files: COMPILE PLAN writes one, EXECUTE PLAN runs it.
 //!
-//! A file is the message `JobGraph` in protobuf's JSON, without what the session's settings say when it runs (docs/reference/plan-format.md). Schemas stand in it
+//! A file is the message `JobGraph` in protobuf's JSON, without what the session's settings say when it runs (engine/sql/plan-format.md). Schemas stand in it
 //! as columns with Flink's types, so that a difference between two files can be read.
 
 use std::path::PathBuf;

@@ -180,13 +180,25 @@ fn a_finished_application_is_ready_and_repeats_nothing() {
          INSERT INTO output SELECT n FROM numbers;",
         output.display()
     );
-    for _ in 0..2 {
-        service.deploy("once", &script, "").fine();
-        let finished = service.wait_until("once", "the job finishes", |status| {
-            status["status"] == "READY" && status["job"]["state"] == "FINISHED"
-        });
-        assert_eq!(finished.unwrap()["desired_state"], "STOPPED");
-        assert_eq!(weir_tests::rows::read_lines(&output).unwrap().len(), 100);
+    let limited = format!(
+        "CREATE TABLE numbers (n INT) WITH ('connector' = 'datagen', 'rows-per-second' = '100');
+         CREATE TABLE output (n INT) WITH ('connector' = 'filesystem', 'path' = '{}', 'format' = 'csv');
+         INSERT INTO output SELECT n FROM numbers LIMIT 3;",
+        service.path("limited").display()
+    );
+    let runs = [
+        ("once", &script, output, 100),
+        ("limited", &limited, service.path("limited"), 3),
+    ];
+    for (name, script, output, count) in runs {
+        for _ in 0..2 {
+            service.deploy(name, script, "").fine();
+            let finished = service.wait_until(name, "the job finishes", |status| {
+                status["status"] == "READY" && status["job"]["state"] == "FINISHED"
+            });
+            assert_eq!(finished.unwrap()["desired_state"], "STOPPED");
+            assert_eq!(weir_tests::rows::read_lines(&output).unwrap().len(), count);
+        }
     }
 }
 
