@@ -55,7 +55,7 @@ pub async fn run(config: Config, command: RunCommand) -> anyhow::Result<()> {
         );
     }
     if command.local {
-        return sql::run_input(config, as_sql_command(command)?, true).await;
+        return sql::run_session(config, as_sql_command(command)?, true).await;
     }
     let client = connect(&config, &command.cluster.jobmanager)?;
     let (files, flink_version) = (
