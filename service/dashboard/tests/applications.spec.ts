@@ -87,6 +87,16 @@ test("compares the SQL and the settings of any two versions", async ({ page, wei
   await expect(settings).toHaveText(["properties.shop.regionnot setnorth", "settings.table.exec.state.ttlnot set1 d"]);
 });
 
+test("the log omits routine checkpoints", async ({ page, weir }) => {
+  await weir.deploy("quiet", countingScript("quiet"), { checkpoints: { intervalMs: 200 } });
+  const { jobId } = (await weir.application("quiet")).application;
+  const checkpoints = async () => (await weir.rpc("MonitorService/ListCheckpoints", { jobId })).checkpoints ?? [];
+  await expect.poll(async () => (await checkpoints()).length).toBeGreaterThan(5);
+  await page.goto("/ui/applications/quiet/logs");
+  await expect(page.getByRole("log")).toContainText("INFO");
+  await expect(page.getByRole("log")).not.toContainText("checkpoint is complete");
+});
+
 test("rescales, stops, starts and deletes", async ({ page, weir, expectedFailures }) => {
   await weir.deploy("clicks", countingScript("clicks"), { checkpoints: { intervalMs: 500 } });
   await page.goto("/ui/applications/clicks/snapshots");

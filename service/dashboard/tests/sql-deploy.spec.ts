@@ -86,6 +86,22 @@ test("the review shows a failed connection first, and in another color than the 
   );
 });
 
+test("the review of a script that was run and edited has no conflict, and no effects on state", async ({ page }) => {
+  const tried = (rate: string) => script("k").replaceAll("TEMPORARY ", "").replace("${input.rate}", rate);
+  const editor = await Editor.open(page);
+  const dialog = page.getByRole("dialog");
+  await editor.run(tried("5"));
+  await expect(editor.rows.first()).toBeVisible();
+  await editor.button("Cancel").click();
+  await editor.write(tried("6"));
+  await editor.button("Deploy as application").click();
+  await dialog.getByLabel("Name").fill("tried");
+  await editor.button("Review").click();
+  await expect(dialog).toContainText("creates the application");
+  await expect(dialog).not.toContainText("shared catalog");
+  await expect(dialog.getByRole("table", { name: "Effect on state" })).toBeHidden();
+});
+
 test("running an application's script leaves the shared catalog unchanged", async ({ page, weir }) => {
   await weir.deploy("trial", script("k").replace("${input.rate}", "5"));
   const before = await weir.rpc("CatalogService/GetCatalog");

@@ -68,6 +68,19 @@ test("keeps named drafts, starting with the single draft of earlier releases", a
   expect(await page.evaluate((key) => localStorage.getItem(key), key)).toBeNull();
 });
 
+test("reloading a tab does not overwrite the later edit of another", async ({ page, context }) => {
+  const editor = await Editor.open(page);
+  await editor.write("SELECT 'earlier'");
+  const other = await Editor.open(await context.newPage());
+  await other.write("SELECT 'later'");
+  await other.page.close();
+  await page.reload();
+  await expect(editor.text).toHaveText("SELECT 'earlier'");
+  const third = await Editor.open(await context.newPage());
+  await expect(third.text).toHaveText("SELECT 'later'");
+  await third.page.close();
+});
+
 test("changes the shared catalog only when the user publishes", async ({ page, weir }) => {
   const shared = async () => JSON.stringify((await weir.rpc("CatalogService/GetCatalog")).entries ?? []);
   const view = (n: number) => `CREATE VIEW answers AS SELECT ${n} AS n;`;
@@ -79,7 +92,8 @@ test("changes the shared catalog only when the user publishes", async ({ page, w
   expect(await shared()).toBe("[]");
 
   await editor.button("Publish").click();
-  await dialog.getByLabel("CREATE TABLE own").uncheck();
+  await expect(dialog.getByLabel("CREATE TABLE own")).not.toBeChecked();
+  await dialog.getByLabel("CREATE VIEW answers").check();
   await dialog.getByRole("button", { name: "Publish" }).click();
   await expect(dialog).toBeHidden();
   expect(await shared()).toContain("SELECT 41");
@@ -92,6 +106,7 @@ test("changes the shared catalog only when the user publishes", async ({ page, w
   await editor.button("Done").click();
   await editor.write(`${CLICKS}\nCREATE VIEW answers AS SELECT user_id FROM clicks;`);
   await editor.button("Publish").click();
+  await dialog.getByLabel("CREATE VIEW answers").check();
   await expect(dialog.getByRole("alert", { name: "Cannot publish" })).toContainText("clicks");
   await expect(dialog.getByRole("button", { name: "Publish" })).toBeDisabled();
   await page.keyboard.press("Escape");

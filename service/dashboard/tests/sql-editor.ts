@@ -45,6 +45,7 @@ export class Editor {
     await this.button("Publish").click();
     const dialog = this.page.getByRole("dialog");
     await dialog.getByLabel("Replace shared tables").setChecked(replace);
+    for (const box of await dialog.getByRole("checkbox", { name: /^(CREATE|ALTER|DROP) / }).all()) await box.check();
     await dialog.getByRole("button", { name: "Publish" }).click();
   }
 

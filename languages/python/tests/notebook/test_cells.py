@@ -155,6 +155,16 @@ def test_an_edited_cell_replaces_its_temporary_tables_and_views(kernel, tmp_path
     assert "line 3, column 35" in kernel.run("%%sql\nSHOW VIEWS;\nCREATE TEMPORARY VIEW v AS SELECT missing FROM ticks")
 
 
+def test_a_cell_that_fails_after_its_insert_still_replaces_the_job(kernel, remote):
+    insert = "%%sql\nCREATE TEMPORARY TABLE once (n INT) WITH ('connector' = 'blackhole'); INSERT INTO once SELECT * FROM ticks"
+    assert "missing" in kernel.run(f"{insert}; SELECT missing FROM ticks", cellId="half")
+    first = kernel.running_job()
+    assert "Warning" not in kernel.run(insert, cellId="half")
+    assert kernel.running_job() != first
+    wait_until_cancelled(remote, first)
+    kernel.run("pass", deletedCells=["half"])
+
+
 def test_a_restarting_insert_shows_why(kernel, tmp_path):
     (tmp_path / "file").write_text("")
     sink = f"CREATE TEMPORARY TABLE blocked (n INT) WITH ('connector' = 'filesystem', 'path' = '{tmp_path}/file/rows', 'format' = 'csv')"

@@ -10,12 +10,13 @@ import sys
 import urllib.error
 import urllib.request
 import venv
+from pathlib import Path
 
 import nbformat
 import psutil
 import pytest
 from playwright.sync_api import expect, sync_playwright
-from support import eventually, has_exited
+from support import ENDLESS, eventually, has_exited
 
 import weir
 
@@ -53,7 +54,8 @@ def free_port():
 def studio(directory, *arguments):
     """Yields the process, JupyterLab's port and token, and the address of the service."""
     port, log = free_port(), directory / "studio.log"
-    homes = {name: str(directory / ".jupyter" / name) for name in ("JUPYTER_CONFIG_DIR", "JUPYTER_DATA_DIR", "JUPYTER_RUNTIME_DIR", "IPYTHONDIR")}
+    variables = ("JUPYTER_CONFIG_DIR", "JUPYTER_DATA_DIR", "JUPYTER_RUNTIME_DIR", "IPYTHONDIR", "XDG_STATE_HOME")
+    homes = {name: str(directory / ".jupyter" / name) for name in variables}
     with log.open("wb") as output:
         command = [weir.binary_path(), "studio", "--no-browser", f"--port={port}", *arguments]
         process = subprocess.Popen(command, cwd=directory, env={**os.environ, **homes}, stdin=subprocess.DEVNULL, stdout=output, stderr=output)
@@ -112,10 +114,14 @@ def save_screenshot(page, first, last):
         page.screenshot(path=path, clip={**top, "height": bottom["y"] + bottom["height"] - top["y"]})
 
 
+def write_notebook(path: Path, cells: list[str]) -> None:
+    kernel = {"kernelspec": {"name": "python3", "display_name": "Python 3"}}
+    nbformat.write(nbformat.v4.new_notebook(cells=list(map(nbformat.v4.new_code_cell, cells)), metadata=kernel), path)
+
+
 @pytest.mark.long
 def test_live_results_in_jupyterlab(tmp_path, page):
-    kernel = {"kernelspec": {"name": "python3", "display_name": "Python 3"}}
-    nbformat.write(nbformat.v4.new_notebook(cells=list(map(nbformat.v4.new_code_cell, CELLS)), metadata=kernel), tmp_path / "live.ipynb")
+    write_notebook(tmp_path / "live.ipynb", CELLS)
     with studio(tmp_path, f"--conf=jobmanager.bind=127.0.0.1:{free_port()}") as (process, port, token, address), weir.connect(address) as session:
         with pytest.raises(urllib.error.HTTPError, match="403"):
             urllib.request.urlopen(f"http://127.0.0.1:{port}/api/contents")
@@ -144,6 +150,32 @@ def test_live_results_in_jupyterlab(tmp_path, page):
         assert external == []
         descendants = psutil.Process(process.pid).children(recursive=True)
     eventually("the service and the kernel have exited", lambda: all(map(has_exited, descendants)))
+
+
+@pytest.mark.long
+def test_after_a_kernel_restart_no_widget_claims_to_be_running(tmp_path, page, service, remote):
+    insert = "CREATE TEMPORARY TABLE outlived (n INT) WITH ('connector' = 'blackhole'); INSERT INTO outlived SELECT * FROM ticks"
+    write_notebook(tmp_path / "restarted.ipynb", ["%load_ext weir", f"%%sql\n{ENDLESS}", "%%sql\nSELECT * FROM ticks", f"%%sql\n{insert}"])
+    with studio(tmp_path, f"--jobmanager={service.address}") as (_, port, token, _):
+        run_all_cells(page, f"http://127.0.0.1:{port}/doc/tree/restarted.ipynb?token={token}")
+        query, writer = (page.locator(".jp-CodeCell .jp-OutputArea").nth(index) for index in (2, 3))
+        for output in (query, writer):
+            expect(output.get_by_text("Running ·")).to_be_visible()
+            expect(output.get_by_text("Disconnected")).to_be_hidden()
+        job = remote.jobs.get(re.search(r"job ([\w-]+)", writer.inner_text())[1])
+        try:
+            page.get_by_role("menuitem", name="Kernel", exact=True).click()
+            page.locator(".lm-Menu [data-command='kernelmenu:restart']").click()
+            page.locator(".jp-Dialog .jp-mod-accept").click()
+            expect(writer.get_by_text("the job may still be writing")).to_be_visible()
+            expect(writer.get_by_role("button", name="Stop")).to_be_hidden()
+            # A kernel that exits in time reports the end of its query.
+            expect(query).to_contain_text(re.compile("Disconnected|Stopped"), use_inner_text=True)
+            assert "Running" not in query.inner_text() + writer.inner_text()
+            # JupyterLab cannot shut down in the middle of a restart.
+            expect(page.locator("#jp-main-statusbar")).to_contain_text("(ipykernel) | Idle")
+        finally:
+            job.cancel()
 
 
 def test_a_running_service_is_used_and_left_running(tmp_path, service, remote):

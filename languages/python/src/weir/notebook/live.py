@@ -19,6 +19,11 @@ from .table import count, message_html, table_html
 _REDRAW_INTERVAL = 0.5
 _STATUS_INTERVAL = 5.0
 _STOP_TIMEOUT = 15.0
+# A kernel that has ended cannot correct its widgets, but the front end gives them this class, also those that it loads from a file.
+_CONNECTION_STYLE = """<style>
+.jupyter-widgets-disconnected.weir-connected, .jupyter-widgets-disconnected .weir-connected { display: none }
+.jupyter-widgets-disconnected .weir-disconnected { display: block }
+</style>"""
 
 
 class View(Protocol):
@@ -51,11 +56,14 @@ class Table:
 class Panel:
     """A stop button and a status line above a job's output. Subclasses follow the job in `_follow`."""
 
+    _disconnected = "Disconnected from the kernel"
+
     def __init__(self, job_id: str | None, *content: Any) -> None:
         self._job_id = job_id
         self._stopping = threading.Event()
         self._button = ipywidgets.Button(description="Stop", icon="stop", tooltip="Cancel the job", layout={"width": "80px", "flex": "none"})
         self._button.on_click(lambda _: self._stopping.set())
+        self._button.add_class("weir-connected")
         self._status = ipywidgets.HTML()
         self._error = ipywidgets.HTML(layout={"display": "none"})
         self._bar = ipywidgets.HBox([self._button, self._status])
@@ -88,15 +96,21 @@ class Panel:
             state = "Failed"
             self._show_error(str(error) if isinstance(error, Error) else repr(error))
         self._button.disabled = True
-        self._show_status(state)
+        self._status.value = self._status_html(state)
 
     def _show_error(self, message: str) -> None:
         self._error.value = message_html(message, is_error=True)
         self._error.layout.display = None
 
     def _show_status(self, state: str) -> None:
+        """Shows the state of a job that has not ended, for as long as the kernel can update it."""
+        connected = f'<div class="weir-connected">{self._status_html(state)}</div>'
+        disconnected = f'<div class="weir-disconnected" hidden>{self._status_html(self._disconnected)}</div>'
+        self._status.value = _CONNECTION_STYLE + connected + disconnected
+
+    def _status_html(self, state: str) -> str:
         job = [f"job {self._job_id}"] if self._job_id else []
-        self._status.value = message_html(" · ".join([state, *self._details(), *job]))
+        return message_html(" · ".join([state, *self._details(), *job]))
 
 
 class QueryPanel(Panel):
@@ -161,6 +175,8 @@ class QueryPanel(Panel):
 
 class InsertPanel(Panel):
     """Follows the job of an unbounded INSERT."""
+
+    _disconnected = "Disconnected from the kernel; the job may still be writing"
 
     def __init__(self, job: Job) -> None:
         self._job = job

@@ -127,7 +127,8 @@ class SqlMagic:
         if options.into and not parts:
             raise UsageError("--into needs a query")
         for number, part in enumerate(parts, 1):
-            results = self._execute(session, part)
+            with self._keeping_jobs(session):
+                results = self._execute(session, part)
             stored = results.pop() if options.into and number == len(parts) and results[-1].kind in ("query", "rows") else None
             for result in results:
                 self._show(result, options)
@@ -135,6 +136,24 @@ class SqlMagic:
                 self._store(stored, options)
             elif options.into and number == len(parts):
                 raise UsageError("the statements have run, but --into needs a query as the last one")
+
+    @contextlib.contextmanager
+    def _keeping_jobs(self, session: Session) -> Iterator[None]:
+        """After an error or an interrupt, the cell still owns the jobs that it has started, so that its next run replaces them."""
+        known = len(session._recording.entries)
+        try:
+            yield
+        except BaseException:
+            for job in [Job(session, job) for entry in session._recording.entries[known:] for job in entry.jobs]:
+                with contextlib.suppress(Error):
+                    if job.status().state == "FINISHED":
+                        continue
+                self._show_running(job)
+                if self._outlives_kernel(session):
+                    # The job is remembered before the service is asked, and the first error is the one to report.
+                    with contextlib.suppress(Error):
+                        self._remember(session, job)
+            raise
 
     def _execute(self, session: Session, text: str) -> list[Result]:
         names = script.parameter_names(text)
@@ -200,12 +219,18 @@ class SqlMagic:
 
     def _show_insert(self, result: Result) -> None:
         assert result.job is not None
-        if not result.bounded and hasattr(self._shell, "kernel"):
+        if result.bounded:
+            print(f"Job {result.job.id} has finished.")
+        else:
+            self._show_running(result.job)
+
+    def _show_running(self, job: Job) -> None:
+        if hasattr(self._shell, "kernel"):
             with contextlib.suppress(ImportError):
                 from .live import InsertPanel
 
-                return self._open(InsertPanel(result.job))
-        print(f"Job {result.job.id} {'has finished' if result.bounded else 'is running'}.")
+                return self._open(InsertPanel(job))
+        print(f"Job {job.id} is running.")
 
     def _show_live(self, result: Result, options: Options) -> None:
         if not hasattr(self._shell, "kernel"):

@@ -57,7 +57,8 @@ interface ChoiceProps {
 
 function Choice({ statements, onDone, onClose }: ChoiceProps) {
   const definitions = statements.filter(isPublishable);
-  const [chosen, setChosen] = useState(definitions.filter((definition) => !usesProperty(definition)));
+  // None at first, because a draft may have a password, or a DROP that was meant for its own session.
+  const [chosen, setChosen] = useState<CheckedStatement[]>([]);
   const [replace, setReplace] = useState(false);
   const planned = publication(statements, chosen, replace);
   const check = useStatements(planned.map((text) => `${text}\n;\n`).join(""));
@@ -73,15 +74,15 @@ function Choice({ statements, onDone, onClose }: ChoiceProps) {
       onClose={onClose}
     >
       <Text size="sm">
-        These statements change the catalog for all users. A password in an option is stored unencrypted, so use a
-        secret reference.
+        The selected statements change the catalog for all users. A password in an option is stored unencrypted, so use
+        a secret reference.
       </Text>
       {definitions.map((definition, index) => (
         <Checkbox
           key={index}
           label={
-            <Text span ff="monospace" size="xs" lineClamp={2} className="prewrap">
-              {textOf(definition).slice(0, 200).replace(/\s+/g, " ")}
+            <Text span ff="monospace" size="xs" className="prewrap">
+              {textOf(definition)}
             </Text>
           }
           description={usesProperty(definition) && "A shared definition cannot use runtime properties."}
