@@ -258,3 +258,27 @@ fn a_submitted_script_reads_the_catalog_and_is_told_that_it_changes_nothing() {
         "{warning}"
     );
 }
+
+#[test]
+fn a_temporary_view_is_replaced_unless_the_new_one_is_invalid() {
+    let (mut cluster, mut session) = (Cluster::default(), session());
+    let mut replace = |query: &str| {
+        let script = format!("CREATE OR REPLACE TEMPORARY VIEW v AS {query}");
+        let error = cluster.run_in(&mut session, &script).err();
+        let (columns, _) = cluster.run_in(&mut session, "DESCRIBE v").unwrap();
+        (columns.concat(), error.map(|error| error.to_string()))
+    };
+    assert_eq!(replace("SELECT 1 AS a"), ("a".to_owned(), None));
+    assert_eq!(replace("SELECT 1 AS b"), ("b".to_owned(), None));
+    for (query, cause) in [
+        ("SELECT missing", "missing"),
+        ("SELECT b AS c FROM v", "would reference itself"),
+    ] {
+        let (columns, error) = replace(query);
+        assert_eq!(columns, "b");
+        assert!(
+            error.as_ref().is_some_and(|error| error.contains(cause)),
+            "{error:?}"
+        );
+    }
+}

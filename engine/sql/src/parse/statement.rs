@@ -254,13 +254,16 @@ fn create(parser: &mut Parser, source: &Source<'_>) -> Parsed<Statement> {
         let table = create_table::parse(parser, source, false, Replace::IfThere)?;
         return Ok(Statement::CreateTable(Box::new(table)));
     }
-    // As in Flink, a view that is there already is not replaced, but an error.
     for (words, temporary) in [
         ("OR REPLACE VIEW", false),
         ("OR REPLACE TEMPORARY VIEW", true),
     ] {
         if accept(parser, words) {
-            return create_view(parser, source, temporary).map(Statement::CreateView);
+            let view = create_view(parser, source, temporary)?;
+            return Ok(Statement::CreateView(CreateView {
+                or_replace: true,
+                ..view
+            }));
         }
     }
     if accept(parser, "CATALOG") {
@@ -314,6 +317,7 @@ fn create_view(parser: &mut Parser, source: &Source<'_>, temporary: bool) -> Par
         name,
         temporary,
         if_not_exists,
+        or_replace: false,
         columns,
         comment,
         query,

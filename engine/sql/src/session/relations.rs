@@ -44,13 +44,26 @@ impl Session {
 
     pub(super) fn create_view(&mut self, create: &CreateView) -> Result<StatementResult> {
         let path = self.catalog.path(&create.name)?;
-        if ddl::is_taken(
-            &self.catalog,
-            &path,
-            create.temporary,
-            &create.name,
-            create.if_not_exists,
-        )? {
+        // As in Flink, OR REPLACE does not replace a view that is not temporary.
+        let replaced = self
+            .catalog
+            .get_temporary(&path)
+            .filter(|old| {
+                create.or_replace
+                    && create.temporary
+                    && !create.if_not_exists
+                    && matches!(old, Relation::View(_))
+            })
+            .cloned();
+        if replaced.is_none()
+            && ddl::is_taken(
+                &self.catalog,
+                &path,
+                create.temporary,
+                &create.name,
+                create.if_not_exists,
+            )?
+        {
             return Ok(ok(format!("'{path}' exists already")));
         }
         let columns = query_schema(&self.context(), &create.query)?;
@@ -74,7 +87,18 @@ impl Session {
             space: self.catalog.space().clone(),
         };
         self.catalog.insert(&path.space, Relation::View(view));
-        Ok(ok(format!("view '{path}' is created")))
+        let Some(old) = replaced else {
+            return Ok(ok(format!("view '{path}' is created")));
+        };
+        // The query can have read the old view, and would now read itself.
+        if query_schema(&self.context(), &create.query).is_err() {
+            self.catalog.insert(&path.space, old);
+            let error = SqlError::new(format!("view '{}' would reference itself", path.name));
+            return Err(error
+                .hint("give the new view another name")
+                .at(&create.name));
+        }
+        Ok(ok(format!("view '{path}' is replaced")))
     }
 
     pub(super) fn drop_relation(&mut self, drop: &Drop) -> Result<StatementResult> {
