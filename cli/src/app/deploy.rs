@@ -79,6 +79,9 @@ pub async fn submit(
         ),
     }
     let mut api = Api::new(config, &args.cluster)?;
+    if let Some(notebook) = definition.notebook() {
+        notebook.warn_of_running_jobs(&api.cluster).await?;
+    }
     let expected_version = match definition.is_script() {
         true => inherit(&mut api, &mut definition).await?,
         false => 0,

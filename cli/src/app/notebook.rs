@@ -7,9 +7,11 @@ use anyhow::Context;
 use serde_json::{Value, json};
 use weir_common::config::Config;
 use weir_common::problem::{Place, Problem};
+use weir_session::Cluster;
 
 use super::args::ImportArgs;
 use super::text::wrapped;
+use crate::client::jobs::has_ended;
 use crate::code::python::{Tool, items, text};
 use crate::output::terminal::notice;
 
@@ -79,6 +81,23 @@ impl Notebook {
             let (reason, start) = (text(&item["reason"]), text(&item["text"]));
             notice(&format!("  {place}: {reason}: {start}"));
         }
+    }
+
+    /// Names the jobs of the notebook's cells that would write beside the application.
+    pub async fn warn_of_running_jobs(&self, cluster: &Cluster) -> anyhow::Result<()> {
+        let started = Vec::from_iter(items(&self.converted["jobs"]).iter().map(text));
+        if started.is_empty() {
+            return Ok(());
+        }
+        for job in cluster.list_jobs().await? {
+            if !has_ended(&job) && started.contains(&job.job_id) {
+                let id = job.job_id;
+                notice(&format!(
+                    "warning: job {id} of this notebook is still running, so each row is written twice; run `weir job cancel {id}`"
+                ));
+            }
+        }
+        Ok(())
     }
 
     /// Replaces the script's line number at the start of a planner error with the cell and its line.

@@ -62,7 +62,11 @@ pub async fn run(config: Config, command: SqlCommand) -> anyhow::Result<()> {
 }
 
 /// With `warns`, the row problems of an embedded cluster's jobs are printed at the end.
-pub async fn run_session(mut config: Config, command: SqlCommand, warns: bool) -> anyhow::Result<()> {
+pub async fn run_session(
+    mut config: Config,
+    command: SqlCommand,
+    warns: bool,
+) -> anyhow::Result<()> {
     let input = read_input(&command)?;
     let interrupts = Interrupts::catch()?;
     let embedded = start_embedded(&mut config, &command).await?;

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import os
+from collections.abc import Iterable
 from pathlib import Path
 
 
@@ -14,8 +15,7 @@ class StartedJobs:
     def __init__(self, address: str) -> None:
         # Jupyter Server passes the notebook's path. Without it, cell IDs tell the notebooks of a directory apart.
         notebook = os.environ.get("JPY_SESSION_NAME") or os.getcwd()
-        home = os.environ.get("XDG_STATE_HOME") or os.path.expanduser("~/.local/state")
-        self._directory = Path(home, "weir", "notebook-jobs", _digest(f"{address} {notebook}"))
+        self._directory = _root() / _digest(f"{address} {notebook}")
 
     def add(self, job: str, cell: str) -> None:
         self._directory.mkdir(parents=True, exist_ok=True)
@@ -33,6 +33,21 @@ class StartedJobs:
                 if cell is None or file.read_bytes() == _digest(cell).encode():
                     jobs.append(file.name)
         return jobs
+
+
+def started_by(cells: Iterable[str]) -> list[str]:
+    """The IDs of the jobs that cells with these IDs have started, on any service. Some of the jobs may have ended."""
+    digests = {_digest(cell).encode() for cell in cells}
+    jobs = []
+    for file in _root().glob("*/*"):
+        with contextlib.suppress(OSError):
+            if file.read_bytes() in digests:
+                jobs.append(file.name)
+    return jobs
+
+
+def _root() -> Path:
+    return Path(os.environ.get("XDG_STATE_HOME") or os.path.expanduser("~/.local/state"), "weir", "notebook-jobs")
 
 
 def _digest(text: str) -> str:

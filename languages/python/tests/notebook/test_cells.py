@@ -212,16 +212,19 @@ def test_a_live_notebook_deploys_the_last_run_of_each_cell(service, remote, tmp_
 
 def test_the_guide_leads_to_an_application(service, remote, tmp_path):
     *cells, commands, expected = re.findall(r"```\w+\n(.*?)```", (REPOSITORY / "docs/guides/notebook-to-application.md").read_text(), re.DOTALL)
-    nbformat.write(nbformat.v4.new_notebook(cells=[nbformat.v4.new_code_cell(cell) for cell in cells]), tmp_path / "sizes.ipynb")
+    saved = [nbformat.v4.new_code_cell(cell, id=str(number)) for number, cell in enumerate(cells)]
+    nbformat.write(nbformat.v4.new_notebook(cells=saved), tmp_path / "sizes.ipynb")
     kernel = Kernel(service.address, tmp_path)
     try:
         for number, cell in enumerate(cells):
             assert "Error" not in kernel.run(cell, cellId=str(number))
+        early = kernel.run("%%bash\n$WEIR_BIN app deploy sizes.ipynb --execute --dry-run")
         kernel.run("pass", deletedCells=[str(number) for number in range(len(cells))])
         shown = kernel.run("%%bash\n" + commands.replace("weir ", "$WEIR_BIN "))
     finally:
         kernel.close()
-    assert "sizes: RUNNING" in shown, shown
+    assert "of this notebook is still running" in early, early
+    assert "sizes: RUNNING" in shown and "still running" not in shown, shown
     application = remote.applications.get("sizes")
     eventually("a row is printed", lambda: any(expected.strip() in line.message for line in application.logs()))
     application.delete()

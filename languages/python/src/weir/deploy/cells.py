@@ -20,6 +20,8 @@ class Cell:
     kind: str
     source: str
     tags: tuple[str, ...] = ()
+    # Jupyter's, or empty.
+    id: str = ""
 
     @property
     def reason_to_skip(self) -> str | None:
@@ -64,4 +66,4 @@ def _cell(number: int, cell: Any, path: Path) -> Cell:
     if kind not in ("code", "markdown", "raw") or not all(isinstance(line, str) for line in lines):
         raise DeployError(f"{path} is not a valid Jupyter notebook: cell {number} has no valid 'cell_type' and 'source'")
     tags = metadata.get("tags") if isinstance(metadata, dict) else None
-    return Cell(number, kind, unix_lines("".join(map(str, lines))), tuple(tags) if isinstance(tags, list) else ())
+    return Cell(number, kind, unix_lines("".join(map(str, lines))), tuple(tags) if isinstance(tags, list) else (), str(fields.get("id", "")))

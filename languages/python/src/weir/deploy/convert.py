@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from .._started_jobs import started_by
 from . import DeployError, doubts, hidden_state, recorded, sql_text, statements, unconverted, zeppelin
 from .cells import SKIP_TAG, Cell, cells_of, read_json
 from .draft import SQL_START, Draft, create_function
@@ -40,7 +41,7 @@ class _Notebook(Draft):
 
 
 def convert(path: Path, *, execute: bool = False) -> dict[str, Any]:
-    """See `Draft.answer`."""
+    """See `Draft.answer`. The key `jobs` lists the jobs that a kernel has started from the cells."""
     document = read_json(path)
     if isinstance(document, dict) and isinstance(saved := document.get(recorded.SAVED_KEY), dict):
         return saved
@@ -48,9 +49,10 @@ def convert(path: Path, *, execute: bool = False) -> dict[str, Any]:
     cells, notebook = note.cells if note else cells_of(document, path), _Notebook(warnings=note.dropped if note else [], directory=path.parent)
     try:
         unconverted.check(cells)
-        return _execute(notebook, cells, path.absolute().parent) if execute else _convert(notebook, cells, path.parent)
+        answer = _execute(notebook, cells, path.absolute().parent) if execute else _convert(notebook, cells, path.parent)
     except DeployError as error:
         raise DeployError(f"{path}: {error}") from None
+    return {**answer, "jobs": started_by(cell.id for cell in cells if cell.id)}
 
 
 def _execute(draft: Draft, cells: list[Cell], directory: Path) -> dict[str, Any]:

@@ -12,6 +12,7 @@ from IPython.display import display
 
 from .. import _recording, functions
 from .._frames import quoted
+from .._started_jobs import StartedJobs
 from ..errors import Error, WeirWarning
 from ..jobs import Job
 from ..result import Result
@@ -19,7 +20,6 @@ from ..session import Session
 from . import script, table
 from .options import Options, UsageError, parse
 from .rows import SortKey, to_rows
-from .started_jobs import StartedJobs
 
 if TYPE_CHECKING:
     from .live import Panel, View
