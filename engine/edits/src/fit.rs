@@ -420,7 +420,7 @@ fn objection_text(objection: &Objection, can_backfill: bool) -> Refusal {
     format!("operator '{operator}': {reason}; {remedy}")
 }
 
-/// Lists every operator that would lose its state or give wrong results, one per line.
+/// Lists every operator that would lose its state or give wrong results, one per line. Those that only follow a replaced one are left out.
 fn refuse_lost_state(
     graph: &v1::JobGraph,
     manifest: &v1::Manifest,
@@ -435,46 +435,77 @@ fn refuse_lost_state(
     let incompatible = incompatible.map(|it| (&it.operator_name, &it.operator_uid));
     let mut seen = BTreeSet::new();
     let can_backfill = !involves_hosted_operators(graph, manifest);
+    let untaken = stateful.chain(incompatible);
+    let untaken = Vec::from_iter(
+        untaken.filter(|(_, uid)| matching.taker(uid).is_none() && seen.insert(*uid)),
+    );
+    let replaced = untaken.iter().map(|(_, uid)| uid.as_str());
+    let followers = followers(
+        manifest,
+        replaced
+            .filter(|uid| matching.replacement(uid).is_some())
+            .collect(),
+    );
     let mut objections = Vec::from_iter(&matching.objections);
-    let mut refusals: Vec<Refusal> = stateful
-        .chain(incompatible)
-        .filter(|(_, uid)| matching.taker(uid).is_none() && seen.insert(*uid))
-        .map(
-            |(name, uid)| match (matching.successor(uid), matching.replacement(uid)) {
-                (Some(successor), _) => why_not_taken(name, uid, successor),
-                (None, Some(replacement)) => why_replaced(replacement, &mut objections),
-                (None, None) => format!(
-                    "there is state of operator '{name}' (uid {uid}), which the job does not \
+    let mut refusals = Vec::new();
+    for (name, uid) in untaken {
+        match (matching.successor(uid), matching.replacement(uid)) {
+            (Some(successor), _) => refusals.push(why_not_taken(name, uid, successor)),
+            (None, Some(replacement)) => refusals.push(why_replaced(replacement, &mut objections)),
+            (None, None) if followers.contains(uid.as_str()) => {}
+            (None, None) => refusals.push(format!(
+                "there is state of operator '{name}' (uid {uid}), which the job does not \
                  have; {WAY_TO_DROP}{}",
-                    matching.closest_match(find(&manifest.descriptions, uid), wanted)
-                ),
-            },
-        )
-        .collect();
+                matching.closest_match(find(&manifest.descriptions, uid), wanted)
+            )),
+        }
+    }
     refusals.extend(
         objections
             .iter()
             .map(|objection| objection_text(objection, can_backfill)),
     );
-    match refusals.is_empty() {
-        true => Ok(()),
-        false => Err(refusals.join("\n")),
+    if refusals.is_empty() {
+        Ok(())
+    } else {
+        Err(refusals.join("\n"))
     }
 }
 
-/// Takes the objection that has the same cause out of `objections`, so that one edit gives one line.
+/// Adds the operators of the snapshot that the rows of `uids` reach.
+fn followers<'a>(manifest: &'a v1::Manifest, mut uids: BTreeSet<&'a str>) -> BTreeSet<&'a str> {
+    let mut pending = Vec::from_iter(uids.iter().copied());
+    while let Some(uid) = pending.pop() {
+        for old in &manifest.descriptions {
+            let mut feeds = old
+                .definition
+                .iter()
+                .flat_map(|definition| &definition.feeds);
+            if feeds.any(|feed| feed.from_uid == uid) && uids.insert(&old.operator_uid) {
+                pending.push(&old.operator_uid);
+            }
+        }
+    }
+    uids
+}
+
+/// Takes the objections that follow from the replacement out of `objections`, so that one edit gives one line.
 fn why_replaced(replacement: &Replacement, objections: &mut Vec<&Objection>) -> Refusal {
-    let Replacement { operator, cause } = replacement;
-    let same = objections.iter().position(|objection| {
-        objection.operator == *operator
-            && objection.change.is_none()
-            && objection.reason.starts_with(cause)
+    let Replacement {
+        operator,
+        cause,
+        downstream,
+    } = replacement;
+    let count = objections.len();
+    objections.retain(|objection| {
+        objection.change.is_some() || !downstream.contains(&objection.operator)
     });
-    let reason = match same {
-        Some(index) => objections.remove(index).reason.clone(),
-        None => format!("{cause}, so it would start empty"),
+    let consequence = if objections.len() < count {
+        ", and the results would be wrong for rows that the job has read before"
+    } else {
+        ""
     };
-    format!("operator '{operator}': {reason}; {WAY_TO_DROP}")
+    format!("operator '{operator}': {cause}, so it would start empty{consequence}; {WAY_TO_DROP}")
 }
 
 fn why_not_taken(name: &str, uid: &str, successor: &Successor) -> Refusal {

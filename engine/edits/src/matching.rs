@@ -66,6 +66,8 @@ pub(crate) struct Replacement {
     pub operator: String,
     /// How it differs.
     pub cause: String,
+    /// The names of the operators that its rows reach.
+    pub downstream: BTreeSet<String>,
 }
 
 /// An edit that loses no state, but would leave wrong results.
@@ -387,6 +389,11 @@ impl<'a> Context<'a> {
             let replacement = Replacement {
                 operator: new.operator_name.clone(),
                 cause: cause.clone(),
+                downstream: self
+                    .flow
+                    .downstream(stage.index)
+                    .map(|operator| operator.name.clone())
+                    .collect(),
             };
             self.matching
                 .replacements

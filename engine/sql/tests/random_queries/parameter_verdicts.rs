@@ -165,10 +165,12 @@ fn rows_that_became_dead_letters_do_not_return() {
         "from now on",
         &[(letters, ("CAST(", "TRY_CAST("), "the input that can fail")],
     );
-    let removal = ("SET 'table.exec.dead-letter-table' = 'letters';", "");
+    let script = format!("{TABLES}{letters};");
+    let removed = script.replace("SET 'table.exec.dead-letter-table' = 'letters';", "");
+    let edit = judge(&plan(&removed), manifest(&plan(&script)), true, CONNECTORS).unwrap();
     assert_eq!(
-        verdict(letters, &[removal]),
-        "from now on: 'GroupAggregate' keeps its results for earlier rows, although setting 'table.exec.dead-letter-table' has changed"
+        edit.verdict.unwrap().summary,
+        "'GroupAggregate' keeps its results for earlier rows, although setting 'table.exec.dead-letter-table' has changed"
     );
     check(
         "exact",

@@ -391,7 +391,7 @@ fn messages_speak_of_the_edit() {
         longer.starts_with("refused: operator 'Rank': its range") && !longer.contains("uid"),
         "{longer}"
     );
-    assert_eq!(longer.matches("operator 'Rank'").count(), 1, "{longer}");
+    assert_eq!(longer.lines().count(), 1, "{longer}");
     let rekeyed = ("c BIGINT, PRIMARY KEY (k)", "c BIGINT, PRIMARY KEY (a)");
     let other_key = "'GroupAggregate': the PRIMARY KEY of table 'wide' was (k) and is now (a)";
     check(
