@@ -1,5 +1,7 @@
 //! Dropped rows and NULL fields, for the status of jobs and applications.
 
+use std::collections::BTreeSet;
+
 use weir_common::clock::Clock;
 use weir_proto::v1;
 use weir_taskmanager::KeptMeters;
@@ -7,10 +9,15 @@ use weir_taskmanager::KeptMeters;
 use super::units::duration;
 use crate::output::terminal::{notice, printable};
 
-/// Prints the problems of the jobs that have run in this process.
+/// Prints the problems and the connectors' warnings of the jobs that have run in this process.
 pub fn warn(meters: &KeptMeters) {
     for mut job in meters.jobs() {
         job.now_ms = Clock::System.now_ms();
+        let warnings = job.activity.iter().flat_map(|activity| &activity.warnings);
+        let warnings = warnings.map(|warning| format!("{}; {}", warning.cause, warning.next_step));
+        for warning in BTreeSet::from_iter(warnings) {
+            notice(&format!("warning: {}", printable(&warning)));
+        }
         for problem in weir_jobmanager::take_row_problems(&mut job, None) {
             let example = problem.example.unwrap_or_default();
             for (label, text) in [
