@@ -282,3 +282,15 @@ fn a_temporary_view_is_replaced_unless_the_new_one_is_invalid() {
         );
     }
 }
+
+#[test]
+fn a_view_cannot_be_altered_to_read_itself() {
+    let (mut cluster, mut session) = (Cluster::default(), session());
+    let script = "CREATE VIEW v AS SELECT 1 AS a; ALTER VIEW v AS SELECT a AS b FROM v";
+    let error = cluster.run_in(&mut session, script).unwrap_err();
+    assert!(
+        error.to_string().contains("would reference itself"),
+        "{error}"
+    );
+    assert_eq!(cluster.run_in(&mut session, "DESCRIBE v").unwrap().0, ["a"]);
+}

@@ -55,15 +55,23 @@ impl Session {
                     && matches!(old, Relation::View(_))
             })
             .cloned();
-        if replaced.is_none()
-            && ddl::is_taken(
+        let is_taken = || {
+            let taken = ddl::is_taken(
                 &self.catalog,
                 &path,
                 create.temporary,
                 &create.name,
                 create.if_not_exists,
-            )?
-        {
+            );
+            taken.map_err(|error| {
+                if create.or_replace && !create.temporary {
+                    error.hint("use ALTER VIEW to change a view that is not temporary")
+                } else {
+                    error
+                }
+            })
+        };
+        if replaced.is_none() && is_taken()? {
             return Ok(ok(format!("'{path}' exists already")));
         }
         let columns = query_schema(&self.context(), &create.query)?;
@@ -86,19 +94,30 @@ impl Session {
             comment: create.comment.clone(),
             space: self.catalog.space().clone(),
         };
-        self.catalog.insert(&path.space, Relation::View(view));
         let Some(old) = replaced else {
+            self.catalog.insert(&path.space, Relation::View(view));
             return Ok(ok(format!("view '{path}' is created")));
         };
-        // The query can have read the old view, and would now read itself.
-        if query_schema(&self.context(), &create.query).is_err() {
+        self.replace_view(&path, old, view, &create.name)?;
+        Ok(ok(format!("view '{path}' is replaced")))
+    }
+
+    /// The new query has been planned with the old view. If it has read that one, it would now read itself.
+    fn replace_view(
+        &mut self,
+        path: &Path,
+        old: Relation,
+        new: View,
+        name: &ObjectName,
+    ) -> Result<()> {
+        let query = new.query.clone();
+        self.catalog.insert(&path.space, Relation::View(new));
+        if query_schema(&self.context(), &query).is_err() {
             self.catalog.insert(&path.space, old);
             let error = SqlError::new(format!("view '{}' would reference itself", path.name));
-            return Err(error
-                .hint("give the new view another name")
-                .at(&create.name));
+            return Err(error.hint("create a view with another name").at(name));
         }
-        Ok(ok(format!("view '{path}' is replaced")))
+        Ok(())
     }
 
     pub(super) fn drop_relation(&mut self, drop: &Drop) -> Result<StatementResult> {
@@ -204,12 +223,13 @@ impl Session {
         }
         if let Some((query, text)) = &alter.query {
             query_schema(&self.context(), query)?;
+            let old = Relation::View(view.clone());
             view.query.clone_from(query);
             view.text.clone_from(text);
             view.columns.clear();
             view.space = self.catalog.space().clone();
+            self.replace_view(&path, old, view, &alter.name)?;
         }
-        self.catalog.insert(&path.space, Relation::View(view));
         Ok(ok(format!("view '{path}' is altered")))
     }
 
