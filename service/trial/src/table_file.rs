@@ -69,6 +69,10 @@ impl TableFile {
     /// The option of the table's CSV format that gives a field another meaning than it has in test rows.
     pub fn csv_option_in(&self, field: &str) -> Option<&'static str> {
         let value = |key: &str| self.source.options.get(key).map(String::as_str);
+        // Otherwise the header shows that the file is not in the table's format.
+        if !value("csv.ignore-first-line").is_some_and(|flag| flag.eq_ignore_ascii_case("true")) {
+            return None;
+        }
         let is_special = |key: &&str| match (*key, value(key)) {
             (_, None) | ("csv.quote-character", Some("\"")) => false,
             ("csv.null-literal", Some(literal)) => field == literal,

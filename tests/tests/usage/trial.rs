@@ -214,6 +214,11 @@ fn a_csv_file_with_a_header_keeps_the_syntax_of_its_table() {
         project.write("t.csv", content);
         project.run("test test.yaml").fine();
     }
+    // The table's files have no header, so these are test rows.
+    let script = project.read("app.sql");
+    project.write("app.sql", &script.replace("'true'", "'false'"));
+    project.write("t.csv", "id,note\n1,n/a\n");
+    project.run("test test.yaml").fine();
 }
 
 #[test]
