@@ -93,7 +93,7 @@ impl Notebook {
             if !has_ended(&job) && started.contains(&job.job_id) {
                 let id = job.job_id;
                 notice(&format!(
-                    "warning: job {id} of this notebook is still running, so each row is written twice; run `weir job cancel {id}`"
+                    "warning: job {id}, from this notebook or a copy of it, is still running; if it writes to the same tables, run `weir job cancel {id}`"
                 ));
             }
         }

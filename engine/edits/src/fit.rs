@@ -446,7 +446,7 @@ fn refuse_lost_state(
             .filter(|uid| matching.replacement(uid).is_some())
             .collect(),
     );
-    let mut objections = Vec::from_iter(&matching.objections);
+    let mut objections = matching.objections.clone();
     let mut refusals = Vec::new();
     for (name, uid) in untaken {
         match (matching.successor(uid), matching.replacement(uid)) {
@@ -462,7 +462,8 @@ fn refuse_lost_state(
     }
     refusals.extend(
         objections
-            .iter()
+            .values()
+            .flatten()
             .map(|objection| objection_text(objection, can_backfill)),
     );
     if refusals.is_empty() {
@@ -490,22 +491,28 @@ fn followers<'a>(manifest: &'a v1::Manifest, mut uids: BTreeSet<&'a str>) -> BTr
 }
 
 /// Takes the objections that follow from the replacement out of `objections`, so that one edit gives one line.
-fn why_replaced(replacement: &Replacement, objections: &mut Vec<&Objection>) -> Refusal {
+fn why_replaced(
+    replacement: &Replacement,
+    objections: &mut BTreeMap<usize, Vec<Objection>>,
+) -> Refusal {
     let Replacement {
         operator,
         cause,
         downstream,
     } = replacement;
-    let count = objections.len();
-    objections.retain(|objection| {
-        objection.change.is_some() || !downstream.contains(&objection.operator)
-    });
-    let consequence = if objections.len() < count {
-        ", and the results would be wrong for rows that the job has read before"
-    } else {
-        ""
-    };
-    format!("operator '{operator}': {cause}, so it would start empty{consequence}; {WAY_TO_DROP}")
+    let mut consequence = "";
+    for (_, own) in objections
+        .iter_mut()
+        .filter(|(index, _)| downstream.contains(index))
+    {
+        if own.iter().any(|objection| objection.change.is_none()) {
+            consequence = ", and the results would be wrong for rows that the job has read before";
+        }
+        own.retain(|objection| objection.change.is_some());
+    }
+    format!(
+        "operator '{operator}': {cause}, so it and the operators after it would start empty{consequence}; {WAY_TO_DROP}"
+    )
 }
 
 fn why_not_taken(name: &str, uid: &str, successor: &Successor) -> Refusal {

@@ -66,8 +66,8 @@ pub(crate) struct Replacement {
     pub operator: String,
     /// How it differs.
     pub cause: String,
-    /// The names of the operators that its rows reach.
-    pub downstream: BTreeSet<String>,
+    /// The positions in the flow of itself and the operators that its rows reach.
+    pub downstream: BTreeSet<usize>,
 }
 
 /// An edit that loses no state, but would leave wrong results.
@@ -97,7 +97,8 @@ pub(crate) struct Matching {
     replacements: BTreeMap<String, Replacement>,
     /// Operators of the snapshot whose state is no longer needed, because their sink is now fed by its own key.
     pub obsolete: BTreeSet<String>,
-    pub objections: Vec<Objection>,
+    /// By the operator's position in the flow.
+    pub objections: BTreeMap<usize, Vec<Objection>>,
     /// One clause for each result that covers only new rows.
     pub limitations: Vec<String>,
     /// Whether any entries are rewritten.
@@ -347,6 +348,8 @@ impl<'a> Context<'a> {
         };
         self.matching
             .objections
+            .entry(stage.index)
+            .or_default()
             .extend(findings.objections.into_iter().filter(stands));
         // A verdict names only the first few, and lost state matters most.
         let limitations = &mut self.matching.limitations;
@@ -389,11 +392,7 @@ impl<'a> Context<'a> {
             let replacement = Replacement {
                 operator: new.operator_name.clone(),
                 cause: cause.clone(),
-                downstream: self
-                    .flow
-                    .downstream(stage.index)
-                    .map(|operator| operator.name.clone())
-                    .collect(),
+                downstream: self.flow.reached(stage.index).collect(),
             };
             self.matching
                 .replacements

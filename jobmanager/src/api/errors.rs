@@ -92,9 +92,10 @@ pub fn propose_status(error: &ProposeError) -> Status {
 
 fn code_of(refusal: &Refusal) -> Code {
     match refusal {
-        Refusal::NoApplication(_) | Refusal::NoVersion { .. } | Refusal::NoSnapshot { .. } => {
-            Code::NotFound
-        }
+        Refusal::NoApplication(_)
+        | Refusal::NoVersion { .. }
+        | Refusal::NoSnapshot { .. }
+        | Refusal::NoStandaloneSnapshot(_) => Code::NotFound,
         Refusal::ApplicationExists(_)
         | Refusal::OtherOwner(..)
         | Refusal::SnapshotExists(_)

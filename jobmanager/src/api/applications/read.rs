@@ -2,6 +2,7 @@
 
 use tonic::Status;
 use weir_access::Principal;
+use weir_application::health::wording::with_application;
 use weir_application::reconcile::{RecordExt, Refusal};
 use weir_common::config::Role;
 use weir_common::problem::{Action, ErrorCode, Problem};
@@ -256,6 +257,10 @@ pub fn logs(
     let (mut lines, next) = read_log(&leader.monitor, record, cursor);
     if cursor.is_none() && request.tail > 0 {
         lines.drain(..lines.len().saturating_sub(request.tail as usize));
+    }
+    // A task manager does not know the application's name.
+    for line in lines.iter_mut().filter(|line| line.level != "OUT") {
+        line.message = with_application(&line.message, &record.name);
     }
     Ok(v1::ReadLogsResponse {
         lines,

@@ -295,7 +295,7 @@ fn holder(
     let allowed = holder.filter(|record| {
         is_allowed(record.application_name()) && check_application(&call.caller, record).is_ok()
     });
-    allowed.ok_or_else(|| refused(Refusal::no_snapshot(&call.name, snapshot)))
+    allowed.ok_or_else(|| refused(Refusal::NoStandaloneSnapshot(snapshot.to_owned())))
 }
 
 pub(super) async fn send(call: &Call, record: &str, command: Command) -> Result<Accepted, Status> {

@@ -223,7 +223,7 @@ def test_the_guide_leads_to_an_application(service, remote, tmp_path):
         shown = kernel.run("%%bash\n" + commands.replace("weir ", "$WEIR_BIN "))
     finally:
         kernel.close()
-    assert "of this notebook is still running" in early, early
+    assert "from this notebook or a copy of it, is still running" in early, early
     assert "sizes: RUNNING" in shown and "still running" not in shown, shown
     application = remote.applications.get("sizes")
     eventually("a row is printed", lambda: any(expected.strip() in line.message for line in application.logs()))

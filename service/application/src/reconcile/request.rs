@@ -8,6 +8,7 @@ use weir_proto::v1;
 use super::MetadataChange;
 
 const LIST_APPLICATIONS: &str = "`weir app list`";
+const LIST_STANDALONE_SNAPSHOTS: &str = "`weir app standalone-snapshots`";
 const ADD_CODE: &str = "deploy code before it runs";
 const CHOOSE_VERSION: &str = "choose a version with `--to`";
 
@@ -186,6 +187,8 @@ pub enum Refusal {
         application: String,
         snapshot: String,
     },
+    #[error("standalone snapshot '{0}' not found; {LIST_STANDALONE_SNAPSHOTS} lists the snapshots")]
+    NoStandaloneSnapshot(String),
     #[error("snapshot '{0}' already exists; choose another name or delete it first")]
     SnapshotExists(String),
     #[error("snapshot '{0}' is still being created, has failed or is being deleted")]
@@ -244,7 +247,7 @@ impl Refusal {
             Self::NoCode(_) => ErrorCode::NoCode,
             Self::NoVersion { .. } => ErrorCode::NoVersion,
             Self::NoPreviousVersion => ErrorCode::NoPreviousVersion,
-            Self::NoSnapshot { .. } => ErrorCode::NoSnapshot,
+            Self::NoSnapshot { .. } | Self::NoStandaloneSnapshot(_) => ErrorCode::NoSnapshot,
             Self::SnapshotExists(_) => ErrorCode::SnapshotExists,
             Self::SnapshotNotReady(_) => ErrorCode::SnapshotNotReady,
             Self::SnapshotInUse(_) | Self::Borrowed { .. } => ErrorCode::SnapshotInUse,
@@ -263,6 +266,9 @@ impl Refusal {
             }
             Self::NoSnapshot { application, .. } => {
                 Action::ListSnapshots.worded(snapshots_command(application))
+            }
+            Self::NoStandaloneSnapshot(_) => {
+                Action::ListSnapshots.worded(LIST_STANDALONE_SNAPSHOTS)
             }
             Self::NoCode(_) => Action::AddCode.worded(ADD_CODE),
             Self::NoPreviousVersion => Action::ChooseVersion.worded(CHOOSE_VERSION),

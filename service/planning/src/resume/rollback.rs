@@ -293,7 +293,7 @@ fn refusal(
         None => format!("no snapshot of version {version} is left"),
     };
     let redeploy = Action::RedeployDroppingState.worded(format!(
-        "get the code with `weir app show {name} --version {version}`, and run `weir app deploy --allow-non-restored-state`"
+        "save the code that `weir app show {name} --version {version}` prints, and deploy it with `--name {name} --allow-non-restored-state`"
     ));
     let backfill = Action::RollBackWithBackfill.worded(format!(
         "run `weir app rollback {name} --to {version} --backfill`"

@@ -110,6 +110,8 @@ fn skip_failing_record(service: &Service) {
         Some(rest.split('`').next()?.replace('\'', ""))
     });
     let command = command.unwrap();
+    let log = service.app(&["logs", "app"]);
+    assert!(!log.fine().contains("skip-record NAME"), "{log:?}");
     let arguments = ["skip-record", "app", "--no-wait"]
         .into_iter()
         .chain(command.split(' ').take(6));
