@@ -399,6 +399,18 @@ impl Check<'_, '_> {
             Ok(tables.flat_map(named).collect())
         };
         let (stored, wanted, name) = (names(old)?, names(new)?, &new.operator_name);
+        // Over an updating input, MIN has a table of all values, under the name that its column has otherwise.
+        let is_table = |description: &v1::OperatorDescription, name: &str| {
+            description.tables.iter().any(|table| table.name == name)
+        };
+        let mut kept = stored.intersection(&wanted);
+        if let Some(moved) = kept.find(|kept| is_table(old, kept) != is_table(new, kept)) {
+            self.refusals.push(format!(
+                "'{}' has other state now, because the input became updating or append-only",
+                spelled_out(moved, new)
+            ));
+            return Ok(());
+        }
         let Some(added) = wanted.difference(&stored).next() else {
             return Ok(());
         };

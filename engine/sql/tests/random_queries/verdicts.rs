@@ -148,6 +148,20 @@ fn the_verdict_names_what_covers_only_new_rows() {
 }
 
 #[test]
+fn an_extreme_or_last_value_does_not_survive_an_input_that_becomes_updating() {
+    let union = (
+        "FROM sales",
+        "FROM (SELECT shop, amount FROM sales UNION ALL SELECT id, age FROM users)",
+    );
+    for function in ["MIN", "MAX", "FIRST_VALUE", "LAST_VALUE"] {
+        let insert = format!(
+            "INSERT INTO keyed SELECT shop, COUNT(*) + {function}(amount) FROM sales GROUP BY shop"
+        );
+        check("refused", &[(&insert, union, "the input became updating")]);
+    }
+}
+
+#[test]
 fn edits_that_would_leave_wrong_rows_are_refused() {
     let having = &format!("{TOTALS} HAVING COUNT(*) > 100");
     let heaviest = "INSERT INTO keyed SELECT buyer, MAX(detail.weight) FROM orders GROUP BY buyer";
