@@ -1,12 +1,14 @@
-//! An application with a backfill in progress, a profile or skipped records, whose cluster was killed.
+//! An application with a backfill in progress, a profile, skipped records or an uncertain checkpoint, whose cluster was killed.
 //! It resumes from the job manager's data directory, or from its backup in the storage alone.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
 use weir_tests::rows::fold_debezium;
 
-use crate::compatibility::release::{files, fixtures, json_values, name, write, write_lines};
+use crate::compatibility::release::{
+    copy, entries, files, fixtures, json_values, name, write, write_lines,
+};
 use crate::compatibility::site::{ALREADY_READ, OUTPUT, RECORDING_HOST, STORAGE, Site};
 
 const NUMBERS_PER_FILE: u64 = 10;
@@ -15,6 +17,8 @@ const NUMBERS_PER_FILE: u64 = 10;
 const DIVISOR: u64 = 2;
 const BACKFILLED_DIVISOR: u64 = 3;
 
+const UNCERTAIN: &str = "unconfirmed";
+
 const PROFILES: &str = "profiles: {shop: {data_locations: [/proc/self/cwd]}}";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -22,16 +26,23 @@ pub enum Feature {
     Backfill,
     Profile,
     SkippedRecord,
+    UncertainCheckpoint,
 }
 
 impl Feature {
-    pub const ALL: [Self; 3] = [Self::Backfill, Self::Profile, Self::SkippedRecord];
+    pub const ALL: [Self; 4] = [
+        Self::Backfill,
+        Self::Profile,
+        Self::SkippedRecord,
+        Self::UncertainCheckpoint,
+    ];
 
     pub fn fixture(self) -> &'static str {
         match self {
             Self::Backfill => "application_features/backfill",
             Self::Profile => "application_features/profile",
             Self::SkippedRecord => "application_features/skipped_record",
+            Self::UncertainCheckpoint => "application_features/uncertain_checkpoint",
         }
     }
 }
@@ -146,6 +157,38 @@ impl Sums {
         assert_eq!(status["job"]["state"], "RUNNING", "{status}");
     }
 
+    /// The directory of the application in the storage.
+    fn directory(&self) -> PathBuf {
+        let mut directories = entries(&self.site.path("storage")).into_iter();
+        directories
+            .find(|path| name(path).starts_with("sums-"))
+            .unwrap()
+    }
+
+    /// A lease that is recent by this machine's clock would be watched for renewals first.
+    fn remove_leases(&self) {
+        for file in files(&self.site.path("storage")) {
+            if name(&file) == "lease" {
+                std::fs::remove_file(file).unwrap();
+            }
+        }
+    }
+
+    /// Recovers from `early-backup`, which lacks a later snapshot whose commit may have begun.
+    fn recover_with_uncertainty(&mut self) {
+        self.call(&["app", "snapshot", "sums", UNCERTAIN]);
+        self.site.kill();
+        let directory = self.directory();
+        std::fs::remove_dir_all(directory.join("backup")).unwrap();
+        copy(&self.site.path("early-backup"), &directory.join("backup"));
+        let snapshot = entries(&directory.join("snapshots")).pop().unwrap();
+        std::fs::remove_file(snapshot.join("_committed")).unwrap();
+        std::fs::remove_dir_all(self.site.path("jobmanager")).unwrap();
+        self.remove_leases();
+        self.start(RECORDING_HOST);
+        self.site.run(&["recover"]).refuses(&["--from-savepoint"]);
+    }
+
     /// Waits until no operation is in progress, and checks how the stored backfill has ended.
     #[track_caller]
     fn assert_backfill_ends(&self, expected: &str) {
@@ -162,8 +205,13 @@ impl Sums {
 pub fn record(feature: Feature, fixture: &Path) {
     let mut sums = Sums::new(feature);
     sums.start(RECORDING_HOST);
-    sums.feed(1);
+    std::fs::create_dir(sums.site.path("input")).unwrap();
     sums.deploy(DIVISOR, &[]);
+    if feature == Feature::UncertainCheckpoint {
+        sums.call(&["recover", "--dry-run"]);
+        let early = sums.site.path("early-backup");
+        copy(&sums.directory().join("backup"), &early);
+    }
     sums.process(1, DIVISOR);
     match feature {
         Feature::Backfill => sums.begin_backfill(),
@@ -173,6 +221,7 @@ pub fn record(feature: Feature, fixture: &Path) {
                 sums.call(&["app", "skip-record", "sums", split, "--offset=3"]);
             }
         }
+        Feature::UncertainCheckpoint => sums.recover_with_uncertainty(),
     }
     if feature != Feature::Backfill {
         // This brings the backup up to date.
@@ -185,19 +234,15 @@ pub fn resume(feature: Feature, origin: Origin, fixture: &Path) {
     let mut sums = Sums::new(feature);
     sums.site.load(fixture);
     write(&sums.site.path("input/1.csv"), ALREADY_READ);
-    // A lease that is recent by this machine's clock would be watched for renewals first.
-    for file in files(&sums.site.path("storage")) {
-        if name(&file) == "lease" {
-            std::fs::remove_file(file).unwrap();
-        }
-    }
+    sums.remove_leases();
     if origin == Origin::Backup {
         std::fs::remove_dir_all(sums.site.path("jobmanager")).unwrap();
     }
     sums.start("127.0.0.1");
     if origin == Origin::Backup {
         let report = sums.call(&["recover"]).remove(0);
-        assert_eq!(report["applications"][0]["action"], "resume", "{report}");
+        let resumes = report["applications"][0]["action"] == "resume";
+        assert_eq!(resumes, feature != Feature::UncertainCheckpoint, "{report}");
     }
     match (feature, origin) {
         (Feature::Backfill, Origin::RaftLog) => complete_backfill(&sums),
@@ -207,6 +252,7 @@ pub fn resume(feature: Feature, origin: Origin, fixture: &Path) {
             assert_profile(&sums);
         }
         (Feature::SkippedRecord, _) => restart(&sums),
+        (Feature::UncertainCheckpoint, _) => choose_state(&sums),
     }
 }
 
@@ -232,6 +278,16 @@ fn restart(sums: &Sums) {
     sums.call(&["app", "stop", "sums"]);
     sums.call(&["app", "start", "sums"]);
     sums.process(3, DIVISOR);
+}
+
+/// A start is refused until it names a state.
+fn choose_state(sums: &Sums) {
+    let refusal = sums.site.run(&["app", "start", "sums"]);
+    let (_, choice) = refusal.err.split_once("`--from-savepoint ").unwrap();
+    let (path, _) = choice.split_once('`').unwrap();
+    assert!(path.contains(UNCERTAIN), "{}", refusal.err);
+    sums.call(&["app", "start", "sums", "--from-savepoint", path]);
+    sums.process(2, DIVISOR);
 }
 
 fn assert_profile(sums: &Sums) {
@@ -278,4 +334,14 @@ fn skipped_records_are_kept_in_the_raft_log() {
 #[test]
 fn skipped_records_are_kept_in_the_backup() {
     check(Feature::SkippedRecord, Origin::Backup);
+}
+
+#[test]
+fn an_uncertain_checkpoint_is_kept_in_the_raft_log() {
+    check(Feature::UncertainCheckpoint, Origin::RaftLog);
+}
+
+#[test]
+fn an_uncertain_checkpoint_is_kept_in_the_backup() {
+    check(Feature::UncertainCheckpoint, Origin::Backup);
 }

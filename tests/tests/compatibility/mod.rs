@@ -4,6 +4,7 @@
 mod application_features;
 mod application_kinds;
 mod applications;
+mod batch;
 mod batch_over;
 mod bucket;
 mod catalog;

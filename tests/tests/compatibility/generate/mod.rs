@@ -13,7 +13,7 @@ use crate::compatibility::application_features::{self, Feature, Origin};
 use crate::compatibility::application_kinds::{self, Kind, Scope};
 use crate::compatibility::release::{copy, data, files, write};
 use crate::compatibility::{
-    applications, catalog, connectors, dead_letters, expired_state, iceberg, interface,
+    applications, batch, catalog, connectors, dead_letters, expired_state, iceberg, interface,
     job_manager, keyed_sink, python_aggregate,
 };
 
@@ -117,6 +117,12 @@ fn applications_with_each_feature() {
             }
         });
     }
+}
+
+#[test]
+#[ignore = "writes fixtures"]
+fn batch_job() {
+    store("batch", batch::record, batch::resume);
 }
 
 #[test]

@@ -104,6 +104,9 @@ const OF_VERSION_3: &[(&str, &str)] = &[
 /// Cases whose plans have job graph version 4.
 const OF_VERSION_4: &[(&str, &str)] = &[("joins", "by_primary_key")];
 
+/// Cases with VARIANT values in their state.
+const WITH_VARIANT: &[(&str, &str)] = &[("variant", "aggregates group_key join top_n_of_updates")];
+
 /// Settings that change the stored bytes but not the rows.
 const VARIANTS: &[(&str, &str)] = &[
     // The state must outlive the fixture.
@@ -214,6 +217,19 @@ fn version_3_savepoints() {
 #[ignore = "writes fixtures"]
 fn version_4_savepoints() {
     store_savepoints(released_cases(OF_VERSION_4));
+}
+
+#[test]
+#[ignore = "writes fixtures"]
+fn variant_savepoints() {
+    store_savepoints(released_cases(WITH_VARIANT));
+}
+
+#[test]
+#[ignore = "writes fixtures"]
+fn savepoints_of_sums_and_changes() {
+    store_savepoints(cases(&[], "sums"));
+    store_savepoints(cases(&[], "changes"));
 }
 
 fn store_savepoints(cases: Vec<(String, String)>) {

@@ -58,9 +58,9 @@ macro_rules! groups {
 
 groups! {
     stateless: batch changelog_functions expressions functions lookup_joins unnest;
-    stateful: aggregates changelog_modes changelog_normalize deduplication interval_joins joins
-        match_recognize multi_joins over queries ranks set_operations state temporal_joins ttl
-        windows;
+    stateful: aggregates changelog_modes changelog_normalize changes deduplication interval_joins
+        joins match_recognize multi_joins over queries ranks set_operations state sums
+        temporal_joins ttl variant windows;
 }
 
 #[test]
