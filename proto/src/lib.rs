@@ -14,7 +14,7 @@ mod mixed_graph;
 pub mod transport;
 
 /// Newest `JobGraph.format_version` that this build writes and runs. Version 0 means 1.
-pub const JOB_GRAPH_VERSION: u32 = 4;
+pub const JOB_GRAPH_VERSION: u32 = 5;
 
 /// The version of a new graph that needs nothing newer. Such a graph also runs while a cluster is being upgraded.
 pub const BASE_JOB_GRAPH_VERSION: u32 = 2;

@@ -22,8 +22,10 @@ pub const CLUSTER_VERSION_2: u32 = 2;
 pub const CLUSTER_VERSION_3: u32 = 3;
 /// Adds job graph format 4, and the ledgers of applications.
 pub const CLUSTER_VERSION_4: u32 = 4;
+/// Adds job graph format 5.
+pub const CLUSTER_VERSION_5: u32 = 5;
 /// The newest cluster version that this build supports.
-pub const MAX_CLUSTER_VERSION: u32 = CLUSTER_VERSION_4;
+pub const MAX_CLUSTER_VERSION: u32 = CLUSTER_VERSION_5;
 
 /// Why this job manager cannot apply a log entry or a Raft snapshot. Skipping it would make the
 /// replicas diverge, so the job manager stops.
@@ -287,6 +289,7 @@ pub fn required_by_graph(graph: &v1::JobGraph) -> u32 {
         CLUSTER_VERSION_2,
         CLUSTER_VERSION_3,
         CLUSTER_VERSION_4,
+        CLUSTER_VERSION_5,
     ];
     let known = BY_FORMAT.get(graph.format_version as usize);
     let by_format = known.copied().unwrap_or(MAX_CLUSTER_VERSION + 1);
