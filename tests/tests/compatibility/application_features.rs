@@ -2,6 +2,7 @@
 //! It resumes from the job manager's data directory, or from its backup in the storage alone.
 
 use std::path::{Path, PathBuf};
+use std::time::{Duration, UNIX_EPOCH};
 
 use serde_json::{Value, json};
 use weir_tests::rows::fold_debezium;
@@ -117,6 +118,10 @@ impl Sums {
         // A running source must not see a file that is half written.
         let unfinished = self.site.path("input/.unfinished");
         write_lines(&unfinished, lines);
+        // A backfill requires the modification time that the file had when it was first read.
+        let modified = UNIX_EPOCH + Duration::from_secs(1_700_000_000 + file);
+        let handle = std::fs::File::open(&unfinished).unwrap();
+        handle.set_modified(modified).unwrap();
         std::fs::rename(unfinished, self.site.path(&format!("input/{file}.csv"))).unwrap();
     }
 

@@ -319,7 +319,7 @@ fn record_savepoint(site: &Site, fixture: &Fixture, insert: &str) {
     let plan = read(&fixture.directory.join("plan.json"));
     for (table, rows) in tables.iter().zip(rows) {
         // A case may declare a table that its query does not read.
-        if plan.contains(&format!("\"table\": \"{}\"", table.name)) {
+        if !table.is_side && plan.contains(&format!("\"table\": \"{}\"", table.name)) {
             site.wait_until_read(&job, &table.name, rows);
         }
     }

@@ -8,7 +8,7 @@ use weir_tests::resume::parsed_text;
 
 use super::Items;
 use super::source::{leaves, literals};
-use crate::compatibility::release::{first_existing, write};
+use crate::compatibility::release::{entries, write};
 use crate::compatibility::site::Site;
 
 /// Values for the keys that have no default, and for the keys in the elements of lists.
@@ -51,6 +51,7 @@ const CONFIGURATION_SAMPLES: &[&str] = &[
     "provisioner.kubernetes.pod_template=weir",
     "python.executable=python3",
     "s3.access_key_id=test",
+    "s3.credentials_dir=keys",
     "s3.encryption_algorithm=SSE-KMS",
     "s3.encryption_bucket_key=true",
     "s3.encryption_key=test",
@@ -86,6 +87,9 @@ fn configuration_site() -> Site {
         &site.path("token"),
         "a-token-that-is-long-enough-for-a-test",
     );
+    for name in ["access-key-id", "secret-access-key"] {
+        write(&site.path("keys").join(name), "test");
+    }
     site
 }
 
@@ -129,8 +133,10 @@ pub fn settings(source: &Path) -> Items {
     const SAMPLES: [&str; 6] = ["true", "false", "1", "10 s", "UTC", ""];
     let site = Site::new();
     let accepts = |statement: &String| rejection(&site, statement).is_none();
-    let tables = first_existing(source, &["engine/sql/src/options", "sql/src/options"]);
-    let files = ["keys.rs", "tuning.rs"].map(|file| tables.join(file));
+    let mut files = entries(&source.join("common/src/settings"));
+    files.extend(
+        ["keys.rs", "tuning.rs"].map(|file| source.join("engine/sql/src/options").join(file)),
+    );
     let mut literals: Vec<String> = files.iter().flat_map(|file| literals(file)).collect();
     literals.retain(|text| !text.contains([' ', '{', '\'']));
     let is_key =
