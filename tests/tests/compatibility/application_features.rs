@@ -18,8 +18,6 @@ const NUMBERS_PER_FILE: u64 = 10;
 const DIVISOR: u64 = 2;
 const BACKFILLED_DIVISOR: u64 = 3;
 
-const UNCERTAIN: &str = "unconfirmed";
-
 const PROFILES: &str = "profiles: {shop: {data_locations: [/proc/self/cwd]}}";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -179,15 +177,24 @@ impl Sums {
         }
     }
 
-    /// Recovers from `early-backup`, which lacks a later snapshot whose commit may have begun.
+    /// Recovers from `early-backup`, which lacks a complete checkpoint and a later one whose commit may have begun.
     fn recover_with_uncertainty(&mut self) {
-        self.call(&["app", "snapshot", "sums", UNCERTAIN]);
-        self.site.kill();
         let directory = self.directory();
+        let checkpoints = directory.join("checkpoints");
+        let markers = || {
+            let files = files(&checkpoints).into_iter();
+            Vec::from_iter(files.filter(|file| name(file) == "_committed"))
+        };
+        self.site.wait("a commit is marked", || markers().pop());
+        copy(&checkpoints, &self.site.path("early-checkpoints"));
+        self.process(2, DIVISOR);
+        self.site.kill();
+        for marker in markers() {
+            std::fs::remove_file(marker).unwrap();
+        }
+        copy(&self.site.path("early-checkpoints"), &checkpoints);
         std::fs::remove_dir_all(directory.join("backup")).unwrap();
         copy(&self.site.path("early-backup"), &directory.join("backup"));
-        let snapshot = entries(&directory.join("snapshots")).pop().unwrap();
-        std::fs::remove_file(snapshot.join("_committed")).unwrap();
         std::fs::remove_dir_all(self.site.path("jobmanager")).unwrap();
         self.remove_leases();
         self.start(RECORDING_HOST);
@@ -290,9 +297,9 @@ fn choose_state(sums: &Sums) {
     let refusal = sums.site.run(&["app", "start", "sums"]);
     let (_, choice) = refusal.err.split_once("`--from-savepoint ").unwrap();
     let (path, _) = choice.split_once('`').unwrap();
-    assert!(path.contains(UNCERTAIN), "{}", refusal.err);
+    write(&sums.site.path("input/2.csv"), ALREADY_READ);
     sums.call(&["app", "start", "sums", "--from-savepoint", path]);
-    sums.process(2, DIVISOR);
+    sums.process(3, DIVISOR);
 }
 
 fn assert_profile(sums: &Sums) {
