@@ -62,11 +62,12 @@ test-image: BINARY := $(or $(WEIR),$(CARGO_TARGET_DIR)/debug/weir)
 test-image: $(if $(WEIR),,debug)
 	tests/image/run.sh $(BINARY) $(if $(TEST),-k "$(TEST)")
 
-# Compares random queries with Flink. SEED repeats a run; differences are written to differences/ as case files.
+# Compares random queries with DuckDB and Flink, or with those in ORACLES. SEED repeats a run; differences are written to differences/ as case files.
 test-differential: QUERIES ?= 200
 test-differential: debug
 	tools/setup.sh bench
-	python3 tests/differential/run.py --weir $(CARGO_TARGET_DIR)/debug/weir --queries $(QUERIES) $(if $(SEED),--seed $(SEED))
+	$$(tests/bench/duckdb/setup.sh) tests/differential/run.py --weir $(CARGO_TARGET_DIR)/debug/weir --queries $(QUERIES) $(if $(SEED),--seed $(SEED)) \
+		$(call option,oracles,$(ORACLES))
 
 # Simulates the control plane with RUNS fresh seeds, or prints the log of one SEED.
 .PHONY: simulate

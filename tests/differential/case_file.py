@@ -50,7 +50,12 @@ class Case:
                 self.tables.append((words[2], body.rstrip()))
                 has_side = True
             elif words[:1] == ["rows"]:
-                self.rows.setdefault(words[1], []).extend(line.split(" ", 1) for line in lines(body) if not line.startswith("-- "))
+                files = self.rows.setdefault(words[1], [[]])
+                for line in lines(body):
+                    if line == "-- file":
+                        files.append([])
+                    elif not line.startswith("-- "):
+                        files[-1].append(line.split(" ", 1))
             elif title == "set":
                 self.settings.update((k.strip(), v.strip()) for k, v in (line.split("=", 1) for line in lines(body)))
             elif title == "statements":
@@ -68,12 +73,13 @@ class Case:
         """Writes the table files and returns the statements that precede the query."""
         made = [f"SET '{key}' = '{value}'" for key, value in self.settings.items()]
         for name, columns in self.tables:
-            rows = self.rows.get(name, [])
-            changelog = any(kind != "+I" for kind, _ in rows)
+            files = self.rows.get(name, [[]])
+            changelog = any(kind != "+I" for rows in files for kind, _ in rows)
             path = os.path.join(folder, name.strip("`"))
             os.makedirs(path)
-            with open(path + "/1.json", "w") as file:
-                file.writelines(line + "\n" for line in (debezium(rows) if changelog else [row for _, row in rows]))
+            for number, rows in enumerate(files):
+                with open(f"{path}/{number:03}.json", "w") as file:
+                    file.writelines(line + "\n" for line in (debezium(rows) if changelog else [row for _, row in rows]))
             kind = "debezium-json" if changelog else "json"
             made.append("CREATE TABLE %s (%s) WITH ('connector' = 'filesystem', 'path' = '%s', 'format' = '%s')" % (name, columns, path, kind))
         return made + statements(self.statements)

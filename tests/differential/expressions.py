@@ -66,6 +66,8 @@ PLACEHOLDER = re.compile(r"(\$[ifdsbtx]\d?|#[ifdsbt]|@)")
 class Expressions:
     """Generates expressions over `columns`, a list of (SQL name, type)."""
 
+    templates = TEMPLATES
+
     def __init__(self, random, columns):
         self.random, self.columns = random, columns
 
@@ -80,7 +82,7 @@ class Expressions:
     def of(self, kind, depth=2):
         if depth == 0:
             return self.leaf(kind)
-        template = self.random.choice(GENERIC if self.random.random() < 0.15 else TEMPLATES[kind])
+        template = self.random.choice(GENERIC if self.random.random() < 0.15 else self.templates[kind])
         named, pieces = {}, []
         for piece in PLACEHOLDER.split(template):
             if piece == "@":

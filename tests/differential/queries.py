@@ -23,6 +23,8 @@ FRAMES = (
 
 
 class Queries:
+    expressions = Expressions
+
     def __init__(self, random):
         self.random = random
 
@@ -55,7 +57,7 @@ class Queries:
         return optional(*pieces) if self.random.random() < share else ""
 
     def scope(self, *aliases, columns=PLAIN_COLUMNS):
-        return Expressions(self.random, [(f"{alias}.{name}", kind) for alias in aliases for name, kind in columns.items()])
+        return self.expressions(self.random, [(f"{alias}.{name}", kind) for alias in aliases for name, kind in columns.items()])
 
     def where(self, scope, share=0.4):
         return self.sometimes(share, " WHERE ", scope.condition(self.pick(1, 1, 2)))
@@ -155,7 +157,7 @@ class Queries:
             columns = sql(scope.of(INT, self.pick(0, 1)), f" AS v, {self.pick('x.p', 'x.p', 'TRUE')} AS p")
             return sql("SELECT ", columns, " FROM ", self.relation("x"), self.where(scope))
 
-        scope = Expressions(self.random, [("v", INT), ("p", BOOLEAN)])
+        scope = self.expressions(self.random, [("v", INT), ("p", BOOLEAN)])
         return sql("SELECT * FROM (", side(), f" {operator} ", side(), ")", self.where(scope, 0 if counts_rows else 0.4))
 
     def top_n(self):

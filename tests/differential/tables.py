@@ -29,9 +29,11 @@ class Table:
     name: str
     definition: str
     records: tuple
+    records_per_file: int = 1000
 
     def text(self):
-        lines = "".join(f"{kind} {json.dumps(row, ensure_ascii=False)}\n" for record in self.records for kind, row in record)
+        texts = ["".join(f"{kind} {json.dumps(row, ensure_ascii=False)}\n" for kind, row in record) for record in self.records]
+        lines = "-- file\n".join("".join(texts[start : start + self.records_per_file]) for start in range(0, len(texts), self.records_per_file))
         return f"== table {self.name}\n{self.definition}\n== rows {self.name}\n{lines}"
 
     def has_event_time(self):

@@ -1,6 +1,7 @@
 """Generated SQL as a tree, so that it can be shrunk."""
 
 import dataclasses
+import re
 
 
 @dataclasses.dataclass(frozen=True)
@@ -8,16 +9,20 @@ class Node:
     """SQL text with embedded nodes.
 
     A node can be replaced by each of `simpler` and by each descendant of the same `kind`. One node can be embedded several times, as the
-    divisor in `b <> 0 AND a / b > 1` is: `parts` then holds its index in `children` more than once.
+    divisor in `b <> 0 AND a / b > 1` is: `parts` then holds its index in `children` more than once. `duckdb` replaces `parts` where that dialect differs.
     """
 
     parts: tuple
     children: tuple = ()
     kind: str | None = None
     simpler: tuple = ()
+    duckdb: tuple = ()
 
     def __str__(self):
         return "".join(part if isinstance(part, str) else str(self.children[part]) for part in self.parts)
+
+    def for_duckdb(self) -> str:
+        return "".join(part if isinstance(part, str) else self.children[part].for_duckdb() for part in self.duckdb or self.parts)
 
 
 def sql(*pieces, kind=None, simpler=()):
@@ -26,6 +31,15 @@ def sql(*pieces, kind=None, simpler=()):
     for piece in pieces:
         parts.append(piece if isinstance(piece, str) else children.setdefault(id(piece), (len(children), piece))[0])
     return Node(tuple(parts), tuple(child for _, child in children.values()), kind, tuple(simpler))
+
+
+def dialects(flink: str, duckdb: str, *operands: Node, kind: str | None = None) -> Node:
+    """Fills two templates, in which `{0}` is the first operand."""
+
+    def parts(template: str) -> tuple[str | int, ...]:
+        return tuple(int(piece) if index % 2 else piece for index, piece in enumerate(re.split(r"\{(\d)\}", template)))
+
+    return Node(parts(flink), operands, kind, duckdb=parts(duckdb))
 
 
 def optional(*pieces):
