@@ -86,7 +86,7 @@ full() { # full [TEXT...]
   # Intersects the two sets: nextest would unite two filters.
   upgrades=$(long_tests -E "$UPGRADES")
   if grep -qxF -e "$upgrades" <<<"$(long_tests "${selection[@]}")"; then
-    for commit in 3ef1433 90df8c1 7830e55; do $phase "build: release $commit" tools/build-release.sh $commit; done
+    for commit in 3ef1433 90df8c1 7830e55 a9422052; do $phase "build: release $commit" tools/build-release.sh $commit; done
   fi
   rust Rust --profile full --run-ignored all "${selection[@]}"
   # The restore and rescale tests again, with a memory budget at which every batch evicts.

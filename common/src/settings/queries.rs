@@ -103,7 +103,7 @@ settings! {
         default: Value("false"),
         impact: Results(Compared),
         description: "Plans OVER in batch mode with the streaming operators, to [restore a \
-            snapshot](releases.md#changed-plans) that has their state.",
+            snapshot](../../CHANGELOG.md#changed-plans) that has their state.",
     }
     LOOKUP_CAPACITY: u32 = "table.exec.async-lookup.buffer-capacity" {
         kind: AtLeast(1),

@@ -106,6 +106,12 @@ fn a_rolling_upgrade_from_7830e55_loses_and_repeats_no_row() {
     upgrade_with_a_rollback("7830e55");
 }
 
+#[test]
+#[ignore = "long: make test-full"]
+fn a_rolling_upgrade_from_a9422052_loses_and_repeats_no_row() {
+    upgrade_with_a_rollback("a9422052");
+}
+
 fn upgrade_with_a_rollback(commit: &str) {
     let released = binary_of(commit).unwrap();
     let kafka = SharedKafka::connect().unwrap();
@@ -161,7 +167,7 @@ fn a_rolling_upgrade_loses_and_repeats_no_row() {
     assert!(!cluster.logs_contain("cluster version raised"));
     replace_job_manager(&mut cluster, 2, None, &job);
     eventually("the cluster version rises", WAIT, || {
-        (cluster_version(&cluster) == 4).then_some(())
+        (cluster_version(&cluster) == 5).then_some(())
     })
     .unwrap();
 
@@ -215,7 +221,7 @@ fn a_released_job_manager_cannot_enter_an_upgraded_cluster() {
         start_job_manager(&mut cluster, index, None);
     }
     eventually("the cluster version rises", WAIT, || {
-        (cluster_version(&cluster) == 4).then_some(())
+        (cluster_version(&cluster) == 5).then_some(())
     })
     .unwrap();
 
