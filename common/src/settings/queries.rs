@@ -92,11 +92,10 @@ settings! {
     }
     NON_DETERMINISTIC_UPDATES: String = "table.optimizer.non-deterministic-update.strategy" {
         kind: OneOf(&["IGNORE", "TRY_RESOLVE"]),
-        default: Value("IGNORE"),
+        default: Value("TRY_RESOLVE"),
         impact: Results(Compared),
-        description: "With `TRY_RESOLVE`, a lookup join over updating input stores the rows that it found, so that retractions match \
-            them. Other values that can differ in a retraction, such as `NOW()`, are then rejected instead of warned \
-            about.",
+        description: "With `TRY_RESOLVE`, a job stores the values that could differ in a retraction, such as looked-up rows, and a query \
+            for which that is impossible is rejected. `IGNORE` only warns, and retractions may miss their rows.",
     }
     LEGACY_BATCH_OVER: bool = "table.exec.legacy-batch-over" {
         kind: Flag,

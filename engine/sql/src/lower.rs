@@ -5,6 +5,7 @@ mod batch_over;
 pub(crate) mod bridge;
 mod changelog;
 mod dead_letters;
+mod empty_results;
 mod encode;
 pub(crate) mod graph;
 mod identity;
@@ -50,6 +51,7 @@ pub(crate) fn lower(
 ) -> Result<PhysicalPlan> {
     let mut lowering = Lowering::new(context, settings(context, dead_letters.is_some()));
     sinks.iter().try_for_each(|sink| lowering.sink(sink))?;
+    lowering.settle_empty_results(&sinks)?;
     lowering.settle_update_before(sinks.iter().map(SinkPlan::needs_update_before).collect());
     lowering.settle_unknown_retractions(sinks.iter().map(SinkPlan::is_keyed).collect());
     lowering.settle_match_watermarks();
@@ -206,7 +208,11 @@ impl<'a> Lowering<'a> {
             },
             RelOp::Python(python) => self.python(rel, python)?,
             RelOp::Unnest(unnest) => self.unnest(rel, unnest)?,
-            RelOp::ChangelogNormalize { input, key } => self.normalize(rel, input, key)?,
+            RelOp::ChangelogNormalize {
+                input,
+                key,
+                changes,
+            } => self.normalize(rel, input, key, *changes)?,
             RelOp::ChangelogConversion(conversion) => self.conversion(rel, conversion)?,
             RelOp::Over(over) => self.over(rel, over)?,
             RelOp::Rank(rank) => self.rank(rel, rank)?,

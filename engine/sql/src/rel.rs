@@ -132,6 +132,7 @@ pub(crate) enum RelOp {
     ChangelogNormalize {
         input: RelRef,
         key: Vec<usize>,
+        changes: KeyedChanges,
     },
     Over(Over),
     Rank(Rank),
@@ -140,6 +141,17 @@ pub(crate) enum RelOp {
     Union {
         inputs: Vec<RelRef>,
     },
+}
+
+/// What the input of [`RelOp::ChangelogNormalize`] says about a key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum KeyedChanges {
+    /// A row replaces the previous one, and `-U` means nothing.
+    Upserts,
+    /// The key has one row, which any retraction removes.
+    OneRow,
+    /// The key has several rows, and any retraction removes them all.
+    SeveralRows,
 }
 
 /// Reads a table. Its relation's columns are `projection` over `read`.

@@ -177,7 +177,12 @@ pub fn changelog_normalize(
     inputs: &[SchemaRef],
 ) -> Result<Declaration<Rows>> {
     let [input] = schemas(inputs)?;
-    Ok(Rows::new(Shape::Value, input, &spec.key_columns)?.declare("changelog normalisation"))
+    let (shape, name) = if spec.keeps_all {
+        (Shape::List, "stored matches")
+    } else {
+        (Shape::Value, "changelog normalisation")
+    };
+    Ok(Rows::new(shape, input, &spec.key_columns)?.declare(name))
 }
 
 /// What must stay the same: another end would need rows that were not kept.

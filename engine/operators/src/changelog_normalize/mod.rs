@@ -2,6 +2,7 @@
 //!
 //! Rows that change nothing are dropped, unless state has a TTL: then they keep the state of downstream operators alive.
 
+use arrow::array::ArrayRef;
 use arrow::datatypes::SchemaRef;
 use weir_dataflow::key::EncodedKeys;
 use weir_dataflow::{Batch, OpenContext, Result, RowKind};
@@ -17,6 +18,7 @@ pub struct ChangelogNormalize {
     emit_update_before: bool,
     has_ttl: bool,
     input_retracts: bool,
+    keeps_all: bool,
     keys: BatchKeys,
     encoded: EncodedKeys,
 }
@@ -61,6 +63,7 @@ impl KeyedOperator for ChangelogNormalize {
             emit_update_before: spec.emit_update_before,
             has_ttl: spec.state_ttl_ms > 0,
             input_retracts: spec.input_retracts,
+            keeps_all: spec.keeps_all,
             keys: BatchKeys::default(),
             encoded: EncodedKeys::default(),
         })
@@ -73,9 +76,14 @@ impl KeyedOperator for ChangelogNormalize {
     fn process(&mut self, _: usize, batch: Batch, context: &mut Context<'_>) -> Result<()> {
         self.rows
             .resolve_rows(batch.data(), &mut self.keys, &mut context.state)?;
-        self.rows.group(&mut self.keys);
         self.rows.codec().encode(batch.data(), &mut self.encoded)?;
         let mut old = Vec::new();
+        if self.keeps_all {
+            let Changes { picks, kinds } = self.keep_all(&batch, &mut old);
+            let columns = self.rows.interleave(&old, batch.data(), &picks)?;
+            return self.emit(columns, kinds, context);
+        }
+        self.rows.group(&mut self.keys);
         let before = |slot: &u32| {
             self.rows.value(*slot).map_or(Now::Nothing, |row| {
                 old.push(row);
@@ -95,12 +103,40 @@ impl KeyedOperator for ChangelogNormalize {
                 Now::New(row) => self.rows.put(*slot, &[], self.encoded.get(row as usize)),
             }
         }
-        let data = rows_of(&self.output, columns, kinds.len())?;
-        context.out.emit(Batch::with_kinds(data, kinds)?)
+        self.emit(columns, kinds, context)
     }
 }
 
 impl ChangelogNormalize {
+    fn emit(
+        &self,
+        columns: Vec<ArrayRef>,
+        kinds: Vec<RowKind>,
+        context: &mut Context<'_>,
+    ) -> Result<()> {
+        let data = rows_of(&self.output, columns, kinds.len())?;
+        context.out.emit(Batch::with_kinds(data, kinds)?)
+    }
+
+    /// Adds each new row to those of its key. A retraction moves them all to `old`.
+    fn keep_all(&mut self, batch: &Batch, old: &mut Vec<RowId>) -> Changes {
+        let mut changes = Changes::default();
+        for (row, slot) in self.keys.slots.iter().enumerate() {
+            let kind = batch.kind(row);
+            if kind.is_retraction() {
+                for id in self.rows.list(*slot) {
+                    changes.add(Now::Old(old.len() as u32), kind);
+                    old.push(*id);
+                }
+                self.rows.clear(*slot);
+            } else {
+                changes.add(Now::New(row as u32), kind);
+                self.rows.put(*slot, &[], self.encoded.get(row));
+            }
+        }
+        changes
+    }
+
     /// Applies the rows of the batch to `now`, which has an element per key.
     fn changes(&self, batch: &Batch, old: &[RowId], now: &mut [Now]) -> Changes {
         let mut changes = Changes::default();

@@ -13,8 +13,7 @@ fn fixture(emit_update_before: bool) -> Fixture {
     let spec = v1::ChangelogNormalize {
         key_columns: vec![1],
         emit_update_before,
-        state_ttl_ms: 0,
-        input_retracts: false,
+        ..Default::default()
     };
     Fixture::new(Kind::ChangelogNormalize(spec), &[input()], input())
 }
@@ -51,6 +50,31 @@ fn what_changes_nothing_is_left_out() {
         ["-D a 1", "+I a 1"]
     );
     assert_eq!(push(&mut harness, "+U null 3"), ["-U n 3", "+U null 3"]);
+}
+
+#[test]
+fn a_retraction_removes_all_rows_that_its_key_has_kept() {
+    let spec = v1::ChangelogNormalize {
+        key_columns: vec![1],
+        input_retracts: true,
+        keeps_all: true,
+        ..Default::default()
+    };
+    let fixture = Fixture::new(Kind::ChangelogNormalize(spec), &[input()], input());
+    let mut harness = fixture.open();
+    push(&mut harness, "+I a 1\n+I b 1\n+I a 2");
+    assert_eq!(
+        push(&mut harness, "-U x 1\n-U y 1\n+U c 1\n-D null 1\n-D a 3"),
+        ["-U a 1", "-U b 1", "+U c 1", "-D c 1"]
+    );
+    assert!(push(&mut harness, "-D a 1").is_empty());
+    assert_unaffected(&fixture, 1, |cluster, step| {
+        let change = |i: i64| {
+            let kind = if (step + i) % 4 == 0 { "-D" } else { "+I" };
+            format!("{kind} v{i} {}\n", (step * 7 + i * 3) % 23)
+        };
+        cluster.push(&batch(&input(), &String::from_iter((0..12).map(change))).unwrap());
+    });
 }
 
 #[test]

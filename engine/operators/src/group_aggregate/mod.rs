@@ -1,6 +1,7 @@
 //! GROUP BY without a window: keeps a result a key for ever and emits how each batch changes it.
 
 pub(crate) mod changelog;
+mod empty_result;
 pub(crate) mod preview;
 
 use std::sync::Arc;
@@ -13,6 +14,7 @@ use weir_dataflow::key::KeyEncoder;
 use weir_dataflow::{Batch, Error, OpenContext, OperatorStates, Result};
 use weir_layout::tables::{self, Declare, Groups};
 use weir_proto::v1;
+use weir_proto::v1::group_aggregate::EmptyResult;
 use weir_proto::v1::window_aggregate::Phase;
 
 use crate::accumulator::{AggregatePlan, Collection, results};
@@ -40,6 +42,8 @@ pub struct GroupAggregate<const EVERY_CHANGE: bool = false> {
     encoder: KeyEncoder,
     output: SchemaRef,
     keys: BatchKeys,
+    /// Set while an aggregation without keys may lack its row: the first mode in which that row is due.
+    missing: Option<EmptyResult>,
 }
 
 /// The primitive of a [`LAST_ROW`].
@@ -109,6 +113,8 @@ impl<const EVERY_CHANGE: bool> KeyedOperator for GroupAggregate<EVERY_CHANGE> {
             encoder,
             output: context.output_schema.clone(),
             keys: BatchKeys::default(),
+            missing: (spec.key_columns.is_empty() && phase != Phase::Local)
+                .then_some(EmptyResult::FromStart),
         })
     }
 
@@ -160,6 +166,10 @@ impl<const EVERY_CHANGE: bool> KeyedOperator for GroupAggregate<EVERY_CHANGE> {
                 false => Ok(()),
             };
         }
+        if self.spec.key_columns.is_empty() {
+            let is_emptied = matches!(changes.existence.last(), Some((_, false)));
+            self.missing = is_emptied.then_some(EmptyResult::WhenEmptied);
+        }
         let keys = batch.data().project(self.encoder.columns())?;
         let emission = Emission {
             update_before: self.spec.emit_update_before,
@@ -176,14 +186,17 @@ impl<const EVERY_CHANGE: bool> KeyedOperator for GroupAggregate<EVERY_CHANGE> {
     }
 
     fn tick(&mut self, context: &mut Context<'_>) -> Result<()> {
+        self.emit_empty_result_if_due(context)?;
         self.emit_partials(context)
     }
 
     fn end_of_data(&mut self, context: &mut Context<'_>) -> Result<()> {
+        self.emit_empty_result(context)?;
         self.emit_partials(context)
     }
 
     fn snapshot(&mut self, _: &mut OperatorStates, context: &mut Context<'_>) -> Result<()> {
+        self.emit_empty_result_if_due(context)?;
         self.emit_partials(context)
     }
 }

@@ -51,6 +51,51 @@ fn push(harness: &mut Harness, rows: &str) -> Vec<String> {
     harness.rows().unwrap()
 }
 
+fn total(mode: EmptyResult) -> Fixture {
+    fixture(&v1::GroupAggregate {
+        key_columns: Vec::new(),
+        empty_result: mode.into(),
+        ..spec(&["COUNT", "SUM 1", "MAX 1"], true)
+    })
+}
+
+fn ticked(harness: &mut Harness) -> Vec<String> {
+    crate::testing::tick(1)(harness);
+    harness.rows().unwrap()
+}
+
+#[test]
+fn the_result_for_no_rows_is_emitted_once_when_it_is_due() {
+    use EmptyResult::{AtEnd, FromStart, WhenEmptied};
+    let empty = "+I 0 null null";
+    for mode in [AtEnd, WhenEmptied, FromStart] {
+        let mut harness = total(mode).open();
+        assert_eq!(ticked(&mut harness) == [empty], mode == FromStart);
+        let first = push(&mut harness, "+I 1 5 x true 0");
+        match mode {
+            FromStart => assert_eq!(first, ["-U 0 null null", "+U 1 5 5"]),
+            _ => assert_eq!(first, ["+I 1 5 5"]),
+        }
+        assert!(ticked(&mut harness).is_empty());
+        assert_eq!(push(&mut harness, "-D 1 5 x true 0"), ["-D 1 5 5"]);
+        assert_eq!(ticked(&mut harness) == [empty], mode != AtEnd);
+        harness.end().unwrap();
+        assert_eq!(harness.rows().unwrap() == [empty], mode == AtEnd);
+    }
+}
+
+#[test]
+fn a_restored_result_for_no_rows_is_updated_and_not_repeated() {
+    let fixture = total(EmptyResult::FromStart);
+    let row = || rows_in(0, batch(&input(), "+I 1 5 x true 0").unwrap());
+    let tick = crate::testing::tick;
+    assert_eq!(
+        crate::testing::after_restore(&fixture, &[tick(1)], &[tick(2), row()]),
+        ["+U 1 5 5", "-U 0 null null"]
+    );
+    assert!(crate::testing::after_restore(&fixture, &[row()], &[tick(2)]).is_empty());
+}
+
 #[test]
 fn a_key_changes_once_a_batch_and_only_if_its_result_does() {
     let mut harness = open(&spec(&["COUNT", "SUM 1", "MAX 1"], false));

@@ -238,6 +238,10 @@ impl Operator for PythonAggregate {
         })
     }
 
+    fn end_of_data(&mut self, context: &mut Context<'_>) -> Result<()> {
+        self.inner.end_of_data(context)
+    }
+
     fn can_be_cut(&mut self) -> Result<bool> {
         Ok(self.batches.is_empty())
     }

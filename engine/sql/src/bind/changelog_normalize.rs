@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::catalog::Table;
 use crate::error::{Result, SqlError};
 use crate::rel::table::in_table;
-use crate::rel::{Rel, RelOp, RelRef};
+use crate::rel::{KeyedChanges, Rel, RelOp, RelRef};
 
 /// Whole changes of a scan. Of a deletion the scan knows the key's columns only: all others can be NULL in it, and are not behind this.
 pub(super) fn over(table: &Table, scan: Rel) -> Result<RelRef> {
@@ -35,6 +35,7 @@ pub(super) fn over(table: &Table, scan: Rel) -> Result<RelRef> {
         op: RelOp::ChangelogNormalize {
             input: Arc::new(input),
             key,
+            changes: KeyedChanges::Upserts,
         },
     }))
 }

@@ -17,12 +17,13 @@ use super::over_window::Direction;
 use super::query::{Binder, distinct};
 use super::scope::Scope;
 use super::subquery::domain::stand_in;
-use super::subquery::{Named, STEPS_PER_RETRY, Sub, is_distinct};
+use super::subquery::no_rows::NoRows;
+use super::subquery::{Named, STEPS_PER_RETRY, Sub, case, is_distinct};
 use super::{join, order_by};
 use crate::budget;
 use crate::context::PlanContext;
 use crate::error::{Result, SqlError};
-use crate::rel::expr::{conjuncts, is_true};
+use crate::rel::expr::{conjunction, conjuncts, is_true};
 use crate::rel::inputs::{as_input_ref, input_ref, replace_inputs};
 use crate::rel::{Column, Rank, RankEnd, Rel, RelRef, SortKey, expr_schema, rank, walk};
 
@@ -158,6 +159,7 @@ impl Binder<'_> {
             None | Some(JoinConstraint::None) => Vec::new(),
             Some(_) => return Err(SqlError::unsupported("USING with LATERAL")),
         };
+        let is_padded = lateral.kind == JoinKind::Left;
         let (rel, list) = lateral.join(self.context, front, &on)?;
         // What only the conditions read is not for others.
         let projection: Vec<Expr> = (0..width).map(input_ref).chain(list).collect();
@@ -167,7 +169,7 @@ impl Binder<'_> {
                     entry.column.field = column.field.clone();
                     entry.column.time = column.time;
                 }
-                None => entry.column.field.nullable = true,
+                None => entry.column.field.nullable |= is_padded,
             }
         }
         let columns = scope.row();
@@ -179,6 +181,11 @@ impl Lateral<'_> {
     /// The names of the SELECT list.
     fn scope(&self) -> Result<Scope> {
         let mut columns = self.sub.rel.columns[..self.sub.width].to_vec();
+        if let Some(row) = self.sub.missing_row() {
+            for (place, column) in columns.iter_mut().enumerate() {
+                column.field.nullable |= row.is_null(place);
+            }
+        }
         // They are in order, so all that stands in front of one is there.
         for item in &self.sub.mixed {
             columns.insert(item.place, item.column.clone());
@@ -196,33 +203,48 @@ impl Lateral<'_> {
         on: &[Expr],
     ) -> Result<(RelRef, Vec<Expr>)> {
         let (outside, mut sub) = (front.0.columns.len(), self.sub);
-        let is_value = self.kind == JoinKind::Left && sub.width == 1 && on.iter().all(is_true);
-        if is_value && sub.no_rows.is_some() {
-            let ((rel, _), value) = sub.join_value(context, front)?;
-            let (value, _) = coerce(context, value, &expr_schema(&rel.columns)?)?;
-            return Ok((rel, vec![value]));
-        }
-        let mut list: Vec<Expr> = (outside..outside + sub.width).map(input_ref).collect();
-        for item in sub.mixed {
-            list.insert(item.place, item.expr);
-        }
-        let place = |index: usize| match index.checked_sub(outside) {
-            Some(place) => list[place].clone(),
-            None => input_ref(index),
+        let mixed = std::mem::take(&mut sub.mixed);
+        let with_mixed = |mut list: Vec<Expr>| {
+            for item in mixed {
+                list.insert(item.place, item.expr);
+            }
+            list
         };
-        for condition in on {
-            sub.conditions
-                .extend(conjuncts(&replace_inputs(condition, place)));
+        let conditions = |list: &[Expr]| -> Vec<Expr> {
+            let place = |index: usize| match index.checked_sub(outside) {
+                Some(place) => list[place].clone(),
+                None => input_ref(index),
+            };
+            let moved = on.iter().map(|condition| replace_inputs(condition, place));
+            moved.flat_map(|condition| conjuncts(&condition)).collect()
+        };
+        // A row of NULLs is what a left join adds anyway.
+        let is_padding = |row: &NoRows| {
+            self.kind == JoinKind::Left
+                && !row.has_having()
+                && (0..sub.width).all(|place| row.is_null(place))
+        };
+        if sub.missing_row().is_none_or(is_padding) {
+            let list = with_mixed((outside..outside + sub.width).map(input_ref).collect());
+            sub.conditions.extend(conditions(&list));
+            let (right, on) = (sub.rel, sub.conditions);
+            let rel = join::join(context, self.kind, front.0, right, on, [None; 2])?;
+            return Ok((rel, list));
         }
-        let rel = join::join(
-            context,
-            self.kind,
-            front.0,
-            sub.rel,
-            sub.conditions,
-            [None; 2],
-        )?;
-        Ok((rel, list))
+        let ((rel, _), row) = sub.join_row(context, front)?;
+        let schema = expr_schema(&rel.columns)?;
+        let typed = |value| Ok(coerce(context, value, &schema)?.0);
+        let list = with_mixed(row.values.into_iter().map(typed).collect::<Result<_>>()?);
+        let mut matches: Vec<Expr> = row.exists.into_iter().chain(conditions(&list)).collect();
+        matches.retain(|condition| !is_true(condition));
+        Ok(match (conjunction(matches), self.kind) {
+            (None, _) => (rel, list),
+            (Some(matches), JoinKind::Left) => {
+                let padded = |value| case(vec![(matches.clone(), value)], None);
+                (rel, list.into_iter().map(padded).collect())
+            }
+            (Some(matches), _) => (Rel::filter(rel, matches), list),
+        })
     }
 }
 

@@ -4,7 +4,7 @@
 //! a left join that adds its result to each outer row (`scalar`, `predicate`).
 
 pub(super) mod domain;
-mod no_rows;
+pub(super) mod no_rows;
 pub(super) mod on_clause;
 mod predicate;
 mod references;
@@ -47,7 +47,7 @@ pub(super) struct Sub {
     pub mixed: Vec<Mixed>,
     /// It has at most one row for each outer row.
     pub single: bool,
-    /// Set for an aggregate without GROUP BY and HAVING.
+    /// Set for an aggregate without GROUP BY whose row for no rows can pass HAVING.
     pub no_rows: Option<NoRows>,
 }
 
@@ -206,7 +206,7 @@ fn boolean(value: Option<bool>) -> Expr {
     literal_expr(ScalarValue::Boolean(value))
 }
 
-fn case(branches: Vec<(Expr, Expr)>, otherwise: Option<Expr>) -> Expr {
+pub(super) fn case(branches: Vec<(Expr, Expr)>, otherwise: Option<Expr>) -> Expr {
     let boxed = |(when, then)| (Box::new(when), Box::new(then));
     let branches = branches.into_iter().map(boxed).collect();
     Expr::Case(Case::new(None, branches, otherwise.map(Box::new)))

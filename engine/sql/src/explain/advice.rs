@@ -7,7 +7,7 @@ use weir_proto::v1::window_aggregate::Phase;
 use super::operator::describe;
 use super::uncovered;
 use crate::context::PlanContext;
-use crate::rel::determinism::{self, Finding};
+use crate::rel::determinism;
 use crate::rel::operator::{Node, NodeId, PhysicalPlan};
 
 /// Connectors whose tables have partitions that may be silent while others are not.
@@ -38,7 +38,6 @@ pub(crate) fn warnings(context: &PlanContext<'_>, plan: &PhysicalPlan) -> Vec<St
         found.push(IGNORED_TIME_BOUND.to_owned());
     }
     let findings = sinks.iter().flat_map(determinism::findings);
-    let findings = findings.filter(Finding::deserves_warning);
     found.extend(findings.map(|finding| finding.advice));
     found.extend(sinks.iter().filter_map(|sink| sink.warning.clone()));
     found.extend(uncovered::advice(nodes));

@@ -86,6 +86,7 @@ impl Lowering<'_> {
             row_key: row_key.map(|key| v1::RowKey {
                 columns: encode::indexes(&key),
             }),
+            ..Default::default()
         };
         let meaning = meaning::group_aggregate(keys, aggregates, &input.columns);
         // The keys of JSON_OBJECTAGG are checked against all rows of the group.

@@ -7,7 +7,7 @@ use super::identity::meaning;
 use super::{Lowering, encode, exchange};
 use crate::error::Result;
 use crate::rel::operator::Node;
-use crate::rel::{ChangelogConversion, Rel, RelRef, determinism};
+use crate::rel::{ChangelogConversion, KeyedChanges, Rel, RelRef};
 
 impl Lowering<'_> {
     /// In the chain of its input.
@@ -35,14 +35,21 @@ impl Lowering<'_> {
         Ok(self.chained(rel, kind, name, meaning, &inputs))
     }
 
-    pub(super) fn normalize(&mut self, rel: &Rel, input: &RelRef, key: &[usize]) -> Result<Node> {
+    pub(super) fn normalize(
+        &mut self,
+        rel: &Rel,
+        input: &RelRef,
+        key: &[usize],
+        changes: KeyedChanges,
+    ) -> Result<Node> {
         let inputs = self.lower(input)?;
         let keys = encode::indexes(key);
         let spec = v1::ChangelogNormalize {
             key_columns: keys.clone(),
             emit_update_before: true,
             state_ttl_ms: self.state_ttl_ms(),
-            input_retracts: determinism::is_lookup(input),
+            input_retracts: changes != KeyedChanges::Upserts,
+            keeps_all: changes == KeyedChanges::SeveralRows,
         };
         let meaning = meaning::normalize(key, &input.columns);
         let inputs = exchange(&inputs, 0, &keys);

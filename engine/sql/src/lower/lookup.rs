@@ -53,7 +53,8 @@ impl Lowering<'_> {
             miss_delay_ms: settings.miss_delay_ms,
         };
         let mut node = self.chained(rel, Kind::LookupJoin(spec), "LookupJoin", meaning, &inputs);
-        if settings.shuffle {
+        // An update that changes the lookup key could overtake its own retraction.
+        if settings.shuffle && !join.left.updating {
             let by_key: Vec<Input> = exchange(&inputs, 0, &left_keys);
             node.inputs = by_key;
         }

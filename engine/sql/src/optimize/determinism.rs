@@ -3,61 +3,85 @@
 use std::sync::Arc;
 
 use weir_common::settings::NON_DETERMINISTIC_UPDATES;
+use weir_dataflow::types::{LogicalField, LogicalType};
 use weir_proto::v1::JoinKind;
 
 use crate::error::{Result, SqlError};
 use crate::options::SessionOptions;
 use crate::rel::determinism::{Cause, findings};
-use crate::rel::inputs::input_ref;
+use crate::rel::expr::column;
+use crate::rel::inputs::{input_ref, replace_inputs};
 use crate::rel::sink::SinkPlan;
-use crate::rel::{Join, JoinShape, Rel, RelOp, RelRef, keys, walk};
+use crate::rel::{
+    Aggregate, Join, JoinShape, KeyedChanges, Rel, RelOp, RelRef, Unnest, keys, walk,
+};
 
-/// Makes a sink's plan from a query with `plan`. With TRY_RESOLVE, it stores looked-up rows if their retractions need them, and
-/// refuses what remains non-deterministic.
+/// Makes a sink's plan from a query with `plan`. With TRY_RESOLVE, it stores the rows whose retractions could differ, and refuses
+/// what remains non-deterministic.
 pub(crate) fn resolved(
     options: &SessionOptions,
     query: &RelRef,
     plan: impl Fn(&RelRef) -> Result<SinkPlan>,
 ) -> Result<SinkPlan> {
     let mut sink = plan(query)?;
-    if options.get(NON_DETERMINISTIC_UPDATES.key) != Some("TRY_RESOLVE") {
+    if options.is_batch() || options.value(&NON_DETERMINISTIC_UPDATES) != "TRY_RESOLVE" {
         return Ok(sink);
     }
-    if findings(&sink)
-        .iter()
-        .any(|finding| finding.cause == Cause::Lookup)
+    let has_lookup = |sink: &SinkPlan| {
+        let mut found = findings(sink).into_iter();
+        found.any(|finding| finding.cause == Cause::Lookup)
+    };
+    // Before pruning, which could remove the key.
+    if has_lookup(&sink) {
+        sink = plan(&walk::bottom_up(query, |rel| by_key(&rel).unwrap_or(rel)))?;
+    }
+    // After pruning, so that only the columns in use are stored.
+    if has_lookup(&sink) {
+        sink.rel = walk::bottom_up(&sink.rel, |rel| by_row(&rel).unwrap_or(rel));
+    }
+    if !sink.is_keyed()
+        && !findings(&sink).is_empty()
+        && let Some(key) = keys::upsert_key(&sink.rel)
     {
-        sink = plan(&walk::bottom_up(query, |rel| {
-            stored_lookup(&rel).unwrap_or(rel)
-        }))?;
+        sink.rel = stored(sink.rel, key, KeyedChanges::OneRow);
     }
-    let Some(finding) = findings(&sink).into_iter().next() else {
-        return Ok(sink);
-    };
-    let requirement = if finding.cause == Cause::Lookup {
-        "; to store looked-up rows, both tables need a PRIMARY KEY, and the lookup must use it"
-    } else {
-        ""
-    };
-    Err(SqlError::new(format!(
-        "'{NON_DETERMINISTIC_UPDATES}' = 'TRY_RESOLVE' cannot resolve this query: {}{requirement}",
-        finding.advice
-    ))
-    .hint("or set the option to 'IGNORE' to run the query anyway"))
+    match findings(&sink).into_iter().next() {
+        None => Ok(sink),
+        Some(finding) => Err(SqlError::new(finding.advice).hint(format!(
+            "to run the query although results may be wrong, set '{NON_DETERMINISTIC_UPDATES}' to 'IGNORE'"
+        ))),
+    }
 }
 
-/// A lookup join followed by the last row of each key. A retraction must reach that row even if its own lookup finds nothing, so
-/// an inner join becomes a left join and a filter.
-fn stored_lookup(rel: &RelRef) -> Option<RelRef> {
-    let RelOp::Join(join) = &rel.op else {
-        return None;
-    };
-    if !matches!(join.shape, JoinShape::Lookup(_)) || !join.left.updating || !keys::finds_one(join)
-    {
-        return None;
+/// Makes each retraction repeat what was emitted for its key.
+fn stored(input: RelRef, key: Vec<usize>, changes: KeyedChanges) -> RelRef {
+    Arc::new(Rel {
+        columns: input.columns.clone(),
+        window: input.window,
+        updating: true,
+        op: RelOp::ChangelogNormalize {
+            input,
+            key,
+            changes,
+        },
+    })
+}
+
+fn lookup_of_updates(rel: &Rel) -> Option<&Join> {
+    match &rel.op {
+        RelOp::Join(join) if matches!(join.shape, JoinShape::Lookup(_)) && join.left.updating => {
+            Some(join)
+        }
+        _ => None,
     }
+}
+
+/// A lookup join that stores its results by the upsert key of its input. A retraction must reach them even if its own lookup
+/// finds nothing, so an inner join becomes a left join and a filter.
+fn by_key(rel: &Rel) -> Option<RelRef> {
+    let join = lookup_of_updates(rel)?;
     let (key, width) = (keys::upsert_key(&join.left)?, join.left.columns.len());
-    let mut padded = Rel::clone(rel);
+    let mut padded = rel.clone();
     for column in &mut padded.columns[width..] {
         column.field.nullable = true;
     }
@@ -65,13 +89,12 @@ fn stored_lookup(rel: &RelRef) -> Option<RelRef> {
         kind: JoinKind::Left,
         ..join.clone()
     });
-    let columns = padded.columns.clone();
-    let input = Arc::new(padded);
-    let stored = Arc::new(Rel {
-        op: RelOp::ChangelogNormalize { input, key },
-        columns,
-        ..Rel::clone(rel)
-    });
+    let changes = if keys::finds_one(join) {
+        KeyedChanges::OneRow
+    } else {
+        KeyedChanges::SeveralRows
+    };
+    let stored = stored(Arc::new(padded), key, changes);
     if join.kind == JoinKind::Left {
         return Some(stored);
     }
@@ -83,4 +106,65 @@ fn stored_lookup(rel: &RelRef) -> Option<RelRef> {
         all,
         rel.columns.clone(),
     ))
+}
+
+/// For an input without an upsert key: equal rows are counted, looked up once, and repeated.
+fn by_row(rel: &Rel) -> Option<RelRef> {
+    let join = lookup_of_updates(rel).filter(|join| keys::upsert_key(&join.left).is_none())?;
+    let width = join.left.columns.len();
+    let field = LogicalField {
+        logical_type: LogicalType::BigInt,
+        nullable: false,
+    };
+    let mut columns = rel.columns.clone();
+    columns.insert(width, column("$times", field));
+    let count = Aggregate {
+        function: "COUNT".to_owned(),
+        arguments: Vec::new(),
+        distinct: false,
+        filter: None,
+        python: None,
+    };
+    let left = Arc::new(Rel {
+        op: RelOp::GroupAggregate {
+            input: join.left.clone(),
+            keys: (0..width).collect(),
+            aggregates: vec![count],
+            state_ttl_ms: None,
+        },
+        columns: columns[..=width].to_vec(),
+        window: None,
+        updating: true,
+    });
+    let moved = |index: usize| input_ref(index + usize::from(index >= width));
+    let condition = join.condition.as_ref();
+    let counted = Rel {
+        op: RelOp::Join(Join {
+            left,
+            condition: condition.map(|condition| replace_inputs(condition, moved)),
+            ..join.clone()
+        }),
+        columns,
+        window: None,
+        updating: true,
+    };
+    let repeated = Arc::new(Rel {
+        op: RelOp::Unnest(Unnest {
+            input: by_key(&counted)?,
+            collection: width,
+            outer: false,
+            condition: None,
+            with_ordinality: false,
+        }),
+        ..counted
+    });
+    let projection = (0..rel.columns.len()).map(moved).collect();
+    Some(Arc::new(Rel {
+        op: RelOp::Calc {
+            input: repeated,
+            filter: None,
+            projection,
+        },
+        ..rel.clone()
+    }))
 }

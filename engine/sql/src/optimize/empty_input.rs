@@ -1,7 +1,7 @@
 //! An aggregation without GROUP BY over an input that is known to be empty.
 //!
-//! A streaming aggregation emits nothing until its first row. Flink makes an exception if a constant
-//! condition rules out every row, and emits the result for no rows.
+//! As in Flink, its row is emitted at once, even to a sink, for which an aggregation otherwise waits for a first row or the end
+//! of its input.
 
 use super::batch;
 use crate::context::PlanContext;

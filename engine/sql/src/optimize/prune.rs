@@ -124,11 +124,16 @@ fn prune_once(memo: &mut Memo, rel: &RelRef, needed: &Needed) -> Pruned {
         RelOp::Join(join) => prune_join(memo, rel, join, needed),
         RelOp::Unnest(unnest) => prune_unnest(memo, rel, unnest, needed),
         RelOp::Python(python) => prune_python(memo, rel, python, needed),
-        RelOp::ChangelogNormalize { input, key } => {
+        RelOp::ChangelogNormalize {
+            input,
+            key,
+            changes,
+        } => {
             let below: Needed = needed.iter().chain(key).copied().collect();
             let input = prune(memo, input, &below);
             let places = input.places.clone();
             let op = RelOp::ChangelogNormalize {
+                changes: *changes,
                 key: key.iter().map(|at| input.at(*at)).collect(),
                 input: input.rel,
             };

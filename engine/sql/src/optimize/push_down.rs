@@ -81,7 +81,7 @@ impl PushDown {
                 .through(rel, input, conditions, |condition| {
                     rel.updating || !is_random(condition)
                 }),
-            RelOp::ChangelogNormalize { input, key } => {
+            RelOp::ChangelogNormalize { input, key, .. } => {
                 self.through(rel, input, conditions, |condition| {
                     selects_partitions(condition, key)
                 })

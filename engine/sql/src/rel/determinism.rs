@@ -2,11 +2,25 @@
 
 use std::collections::BTreeSet;
 
+use datafusion_common::tree_node::TreeNode;
 use datafusion_expr::Expr;
+use weir_proto::v1::JoinKind;
 
 use super::inputs::collect_inputs;
 use super::sink::SinkPlan;
-use super::{Join, JoinShape, Rel, RelOp, Scan, keys, text};
+use super::{Column, Join, JoinShape, Rel, RelOp, Scan, WindowSource, keys, text};
+
+/// Metadata that is the same in all changes of a row, by the end of its key.
+const ORIGINS: [&str; 8] = [
+    "topic",
+    "partition",
+    "database",
+    "schema",
+    "table",
+    "database_name",
+    "schema_name",
+    "table_name",
+];
 
 /// A value that can differ between a row and its retraction.
 pub(crate) struct Finding {
@@ -19,13 +33,6 @@ pub(crate) enum Cause {
     Function,
     Lookup,
     Metadata { is_stored: bool },
-}
-
-impl Finding {
-    /// A changelog that only passes through is expected to show the metadata of each change.
-    pub fn deserves_warning(&self) -> bool {
-        self.cause != Cause::Metadata { is_stored: false }
-    }
 }
 
 /// What the consumer of a relation compares.
@@ -81,28 +88,33 @@ pub(crate) fn can_differ(rel: &Rel) -> bool {
 pub(crate) fn findings(sink: &SinkPlan) -> Vec<Finding> {
     let by_key = sink.is_keyed();
     let all = 0..sink.rel.columns.len();
-    let compared = Compared {
-        columns: all
-            .filter(|at| !by_key || sink.primary_key.contains(at))
-            .collect(),
-        by_key,
-        is_stored: false,
+    let compared = match sink.connector.as_str() {
+        // They look for no earlier row.
+        "print" | "blackhole" => Compared::stored([], true),
+        _ => Compared {
+            columns: all
+                .filter(|at| !by_key || sink.primary_key.contains(at))
+                .collect(),
+            by_key,
+            is_stored: false,
+        },
     };
     let mut found = Vec::new();
     search(&sink.rel, &compared, &mut found);
+    // A changelog that only passes through is expected to show the metadata of each change.
+    found.retain(|finding| finding.cause != Cause::Metadata { is_stored: false });
     found
 }
 
-/// Whether a relation is a lookup join, whose rows `optimize::determinism` may store.
-pub(crate) fn is_lookup(rel: &Rel) -> bool {
-    match &rel.op {
-        RelOp::Calc { input, .. } => is_lookup(input),
-        RelOp::Join(join) => matches!(join.shape, JoinShape::Lookup(_)),
-        _ => false,
-    }
-}
-
 fn search(rel: &Rel, compared: &Compared, found: &mut Vec<Finding>) {
+    if let RelOp::Join(join) = &rel.op
+        && join.shape == JoinShape::Regular
+        && rel.updating
+    {
+        let columns = [&join.left.columns[..], &join.right.columns].concat();
+        let condition = join.condition.iter();
+        found.extend(condition.filter_map(|condition| volatile("ON", condition, &columns)));
+    }
     if let Some((input, key, fields)) = keys::kept_rows(rel) {
         let row_key = keys::of_kept_rows(rel);
         let is_compared = |at: &usize| row_key.as_ref().is_none_or(|key| key.contains(at));
@@ -176,8 +188,16 @@ fn search(rel: &Rel, compared: &Compared, found: &mut Vec<Finding>) {
             &Compared::in_partitions(&over.input, &over.partition),
             found,
         ),
-        RelOp::ChangelogNormalize { input, key } => {
+        RelOp::ChangelogNormalize { input, key, .. } => {
             search(input, &Compared::stored(key.clone(), true), found)
+        }
+        RelOp::WindowAggregate {
+            input,
+            window: WindowSource::Assign(window),
+            ..
+        } if window.processing_time => {
+            let read = (0..input.columns.len()).filter(|at| *at != window.time_column);
+            search(input, &Compared::stored(read, false), found)
         }
         RelOp::Union { inputs } => inputs
             .iter()
@@ -225,32 +245,50 @@ fn computed<'a>(
     let mut read = BTreeSet::new();
     for (expr, name) in expressions {
         collect_inputs(expr, &mut read);
-        if input.updating && expr.is_volatile() {
-            found.push(Finding {
-                cause: Cause::Function,
-                advice: format!(
-                    "{name} = {} is non-deterministic, so a retraction may not match the original row; \
-                     compute it before the operation that produces updates",
-                    text::expr(expr, &input.columns)
-                ),
-            });
+        if input.updating {
+            found.extend(volatile(name, expr, &input.columns));
         }
     }
     read
 }
 
+/// The finding for an expression over updating rows, if it can have another value each time.
+fn volatile(name: &str, expr: &Expr, columns: &[Column]) -> Option<Finding> {
+    let is_clock = |node: &Expr| {
+        Ok(matches!(node, Expr::ScalarFunction(call)
+            if call.name() == "UNIX_TIMESTAMP" && call.args.is_empty()))
+    };
+    (expr.is_volatile() || expr.exists(is_clock).unwrap_or(true)).then(|| Finding {
+        cause: Cause::Function,
+        advice: format!(
+            "{name} = {} is non-deterministic, so a retraction may not match the original row; \
+             compute it before the operation that produces updates, or only in the outermost SELECT \
+             list for a sink with a PRIMARY KEY",
+            text::expr(expr, columns)
+        ),
+    })
+}
+
 fn scanned(rel: &Rel, scan: &Scan, compared: &Compared, found: &mut Vec<Finding>) {
-    let mut read = BTreeSet::new();
-    for column in compared
-        .columns
-        .iter()
-        .filter(|at| rel.columns[**at].time.is_none())
-    {
-        collect_inputs(&scan.projection[*column], &mut read);
+    let mut used = compared.columns.clone();
+    if let Some(filter) = &scan.filter {
+        collect_inputs(filter, &mut used);
+        found.extend(volatile("WHERE", filter, &rel.columns));
     }
+    let delivered = Vec::from_iter(scan.read.iter().map(|(column, _)| column.clone()));
+    let mut read = BTreeSet::new();
+    for at in used {
+        let (column, expr) = (&rel.columns[at], &scan.projection[at]);
+        found.extend(volatile(&column.name, expr, &delivered));
+        if column.time.is_none() && compared.columns.contains(&at) {
+            collect_inputs(expr, &mut read);
+        }
+    }
+    let varies = |key: &str| !ORIGINS.contains(&key.rsplit('.').next().unwrap_or(key));
     let metadata = read.iter().map(|at| &scan.read[*at]);
-    let metadata = metadata
-        .filter(|(column, key)| key.is_some() && !scan.table.partitioned_by.contains(&column.name));
+    let metadata = metadata.filter(|(column, key)| {
+        key.as_deref().is_some_and(varies) && !scan.table.partitioned_by.contains(&column.name)
+    });
     found.extend(metadata.map(|(column, _)| Finding {
         cause: Cause::Metadata {
             is_stored: compared.is_stored,
@@ -266,9 +304,12 @@ fn scanned(rel: &Rel, scan: &Scan, compared: &Compared, found: &mut Vec<Finding>
 fn looked_up(join: &Join, compared: &Compared, found: &mut Vec<Finding>) {
     let width = join.left.columns.len();
     let has_table_columns = compared.columns.range(width..).next().is_some();
+    // An inner join drops a retraction whose match is gone.
     if let RelOp::Scan(table) = &join.right.op
         && join.left.updating
-        && (has_table_columns || !compared.by_key)
+        && (has_table_columns
+            || join.kind == JoinKind::Inner
+            || !keys::finds_one(join) && !compared.by_key)
     {
         found.push(Finding {
             cause: Cause::Lookup,

@@ -7,7 +7,7 @@ use weir_dataflow::types::LogicalType;
 use weir_proto::v1::JoinKind;
 
 use super::inputs::as_input_ref;
-use super::{Join, JoinShape, RankEnd, Rel, RelOp, RelRef, window_firing};
+use super::{Join, JoinShape, KeyedChanges, RankEnd, Rel, RelOp, RelRef, window_firing};
 use crate::budget;
 
 /// Joins and repeated columns multiply the keys.
@@ -55,7 +55,9 @@ pub(crate) fn upsert_keys(rel: &Rel) -> Vec<Key> {
         }
         RelOp::Join(join) => of_join(join),
         RelOp::GroupAggregate { keys, .. } => vec![(0..keys.len()).collect()],
-        RelOp::ChangelogNormalize { key, .. } => vec![key.clone()],
+        RelOp::ChangelogNormalize { key, changes, .. } if *changes != KeyedChanges::SeveralRows => {
+            vec![key.clone()]
+        }
         RelOp::WindowAggregate { .. } => window_firing::keys(rel),
         RelOp::Over(over) => staying_in(&over.input, &over.partition),
         RelOp::Sort(sort) => upsert_keys(&sort.input),

@@ -153,6 +153,16 @@ impl AggregateTable {
         self.dirty.mark(slot);
     }
 
+    /// Makes a group exist without rows. Returns `false` if it already exists.
+    pub fn add_empty(&mut self, slot: u32) -> bool {
+        if self.is_alive(slot) {
+            return false;
+        }
+        self.thaw_groups(&[slot]);
+        self.set_alive(slot, true);
+        true
+    }
+
     /// Sets the slots of a batch's keys, and loads their accumulators.
     pub fn resolve(&mut self, keys: &mut BatchKeys, state: &mut State<'_>) -> Result<()> {
         let missing = self.keys.resolve(keys);

@@ -157,8 +157,16 @@ impl Binder<'_> {
             false => Correlation::ByKey,
         };
         let mut sub = self.subquery(predicate.query, &outer, predicate.list(), correlation)?;
-        let always_exists = predicate.comparison.is_none() && sub.no_rows.is_some();
-        if !predicate.is_membership() || always_exists {
+        let has_only_row = match (&predicate.comparison, sub.missing_row()) {
+            (None, _) => sub.no_rows.is_some(),
+            // A NULL passes no test, so here it is as good as no row.
+            (Some(_), Some(row)) if !predicate.negated && !row.has_having() && row.is_null(0) => {
+                sub.no_rows = None;
+                false
+            }
+            (Some(_), row) => row.is_some(),
+        };
+        if !predicate.is_membership() || has_only_row {
             let ((rel, scope), value) = evaluate(self.context, outer, predicate, sub)?;
             let (condition, _) = coerce(self.context, value, &expr_schema(&rel.columns)?)?;
             return Ok((filter_by(rel, vec![condition]), scope));
@@ -207,7 +215,12 @@ fn evaluate(
 ) -> Result<(Named, Expr)> {
     let negated = predicate.negated;
     let Some(comparison) = &predicate.comparison else {
-        return match sub.no_rows {
+        return match &sub.no_rows {
+            Some(row) if row.has_having() => {
+                let (named, row) = sub.join_row(context, outer)?;
+                let found = row.exists.unwrap_or_else(|| boolean(Some(true)));
+                Ok((named, if negated { !found } else { found }))
+            }
             Some(_) => Ok((outer, boolean(Some(!negated)))),
             None => exists(context, outer, sub, negated),
         };
@@ -216,7 +229,7 @@ fn evaluate(
     if test.op == Operator::Eq && sub.width == 1 && sub.conditions.is_empty() {
         return uncorrelated_in(context, outer, sub, &test, negated);
     }
-    let (named, found) = if sub.no_rows.is_some() && sub.conditions.is_empty() {
+    let (named, found) = if sub.no_rows.is_some() {
         by_only_row(context, outer, sub, &test)?
     } else if test.is_decided_by_extremes(context, &outer, &sub)? {
         by_extremes(context, outer, sub, &test)?
@@ -364,7 +377,7 @@ fn uncorrelated_in(
     test: &Test,
     negated: bool,
 ) -> Result<(Named, Expr)> {
-    // An aggregate without GROUP BY is NULL, not empty, until its input has a row.
+    // An aggregate without GROUP BY is unknown, not empty, until it has emitted its row.
     let if_empty = sub.no_rows.is_none().then_some(negated);
     let mut distinct = Sub::uncorrelated(aggregated(&sub.rel, &[0], &[])?, false);
     let (outer, rows) =
@@ -381,7 +394,7 @@ fn uncorrelated_in(
     Ok((named, case(branches, Some(boolean(Some(negated))))))
 }
 
-/// Tests the row of an uncorrelated aggregate without GROUP BY, which is NULL until its input has a row.
+/// Tests the row of an aggregate without GROUP BY.
 fn by_only_row(
     context: &PlanContext<'_>,
     outer: Named,
@@ -389,9 +402,10 @@ fn by_only_row(
     test: &Test,
 ) -> Result<(Named, Expr)> {
     test.typed(context, &outer, &sub)?;
-    let parts = test.parts((outer.0.columns.len()..).map(input_ref));
-    let passes = conjunction(parts).unwrap_or_else(|| boolean(Some(true)));
-    Ok((joined(context, JoinKind::Left, outer, sub)?, passes))
+    let (named, row) = sub.join_row(context, outer)?;
+    let tests = row.exists.into_iter().chain(test.parts(row.values));
+    let passes = conjunction(tests).unwrap_or_else(|| boolean(Some(true)));
+    Ok((named, passes))
 }
 
 /// Tests only the smallest or largest value, so that an outer row is not compared with every row.

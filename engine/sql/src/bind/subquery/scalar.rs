@@ -4,7 +4,7 @@ use datafusion_expr::Expr;
 use sqlparser::ast::Query;
 use weir_proto::v1::JoinKind;
 
-use super::{Named, Sub, aggregated, is_distinct, joined};
+use super::{Named, Sub, aggregated, case, is_distinct, joined};
 use crate::bind::correlation::{Correlation, List, key_columns, move_conditions};
 use crate::bind::expr::coerce;
 use crate::bind::query::{Binder, distinct};
@@ -25,7 +25,12 @@ impl Binder<'_> {
             )));
         }
         if sub.single {
-            return sub.join_value(self.context, outer);
+            let (named, mut row) = sub.join_row(self.context, outer)?;
+            let value = row.values.remove(0);
+            return Ok(match row.exists {
+                Some(exists) => (named, case(vec![(exists, value)], None)),
+                None => (named, value),
+            });
         }
         let outside = outer.0.columns.len();
         let (sub, place) = only_value(self.context, sub, outside, is_distinct(query))?;

@@ -10,7 +10,6 @@ use datafusion_expr::Expr;
 use sqlparser::ast::{self, GroupByExpr, Query, Select, SelectItem, SetExpr};
 
 use super::domain::Domain;
-use super::no_rows::NoRows;
 use super::references::{
     Calls, explain_unknown_name, name_of, outer_columns, partition_by, unknown_outer_column,
 };
@@ -114,8 +113,7 @@ impl Binder<'_> {
             named.clear();
         }
         // As in Flink, a WHERE that is never true leaves no correlation, so the aggregate has its row.
-        let is_total = is_grouped && selection.group_by.is_empty();
-        if is_total && constant::is_empty(&selection.from.0) {
+        if selection.is_total() && constant::is_empty(&selection.from.0) {
             selection.conditions.clear();
         }
         let mut deferred = Vec::new();
@@ -212,6 +210,12 @@ impl Selection {
         !self.group_by.is_empty() || !self.calls.aggregates.is_empty()
     }
 
+    /// Whether all rows form one group.
+    fn is_total(&self) -> bool {
+        let is_empty = |key: &ast::Expr| matches!(key, ast::Expr::Tuple(keys) if keys.is_empty());
+        self.is_grouped() && self.group_by.iter().all(is_empty)
+    }
+
     /// The outer columns that clauses other than WHERE read.
     fn outer_columns(&self, outer: &Scope) -> BTreeSet<usize> {
         let qualify = qualify(&self.select, &self.items);
@@ -264,11 +268,7 @@ impl Selection {
             expr: SelectValue::Column(*index),
         }));
         let rel = self.list(context, &keys)?;
-        let is_total = is_grouped && self.group_by.is_empty();
-        let no_rows = match is_total {
-            true => NoRows::of(&rel, outer, &self.domain)?,
-            false => None,
-        };
+        let is_total = self.is_total();
         let moved = |expr: &Expr| {
             replace_inputs(expr, |index| match index.checked_sub(outside) {
                 Some(inner) => {
@@ -280,14 +280,18 @@ impl Selection {
         for item in &mut self.mixed {
             item.expr = moved(&item.expr);
         }
-        Ok(Sub {
+        let mut sub = Sub {
             conditions: self.conditions.iter().map(moved).collect(),
             mixed: self.mixed,
             rel,
             width,
             single: self.select.from.is_empty() || is_total,
-            no_rows,
-        })
+            no_rows: None,
+        };
+        if is_total {
+            sub.add_no_rows(outer, &self.domain)?;
+        }
+        Ok(sub)
     }
 
     fn check(&self, outside: usize) -> Result<()> {

@@ -1,0 +1,140 @@
+//! Decides when an aggregation without GROUP BY emits its result for no rows.
+//!
+//! Emitted too early, that result could fail a job whose input is not empty at all. So a bounded input must have ended, a sink
+//! waits for the first row, and a count that the query divides by is never 0 before the end.
+
+use std::collections::BTreeSet;
+
+use datafusion_common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion_expr::{BinaryExpr, Expr, Operator};
+use weir_proto::v1::group_aggregate::EmptyResult;
+use weir_proto::v1::operator::Kind;
+use weir_proto::v1::window_aggregate::Phase;
+
+use super::Lowering;
+use crate::error::Result;
+use crate::rel::inputs::collect_inputs;
+use crate::rel::sink::SinkPlan;
+use crate::rel::walk::{self, ByAddress};
+use crate::rel::{RelOp, RelRef};
+
+impl Lowering<'_> {
+    /// For sinks that are lowered.
+    pub(super) fn settle_empty_results(&mut self, sinks: &[SinkPlan]) -> Result<()> {
+        let mut divisors = BTreeSet::new();
+        for total in sinks.iter().flat_map(|sink| divided_by(&sink.rel)) {
+            divisors.extend(self.lower(&total)?);
+        }
+        let mut is_joined = vec![false; self.nodes.len()];
+        for (id, node) in self.nodes.iter_mut().enumerate().rev() {
+            let joins = is_joined[id] || matches!(node.kind, Kind::Join(_) | Kind::MultiJoin(_));
+            for input in &node.inputs {
+                is_joined[input.from] |= joins;
+            }
+            if let Kind::GroupAggregate(spec) = &mut node.kind
+                && spec.key_columns.is_empty()
+                && spec.phase() != Phase::Local
+                && !node.bounded
+                && !divisors.contains(&id)
+            {
+                if joins {
+                    spec.set_empty_result(EmptyResult::FromStart);
+                } else if spec.input_retracts {
+                    spec.set_empty_result(EmptyResult::WhenEmptied);
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The aggregations without keys on whose results a divisor depends.
+fn divided_by(query: &RelRef) -> Vec<RelRef> {
+    let mut pending = Vec::new();
+    for rel in walk::distinct(query) {
+        let (expressions, source): (Vec<&Expr>, _) = match &rel.op {
+            RelOp::Calc {
+                input,
+                filter,
+                projection,
+            } => (projection.iter().chain(filter).collect(), input),
+            RelOp::Join(join) => (join.condition.iter().collect(), rel),
+            _ => continue,
+        };
+        let mut columns = BTreeSet::new();
+        for expr in expressions {
+            collect_divisors(expr, &mut columns);
+        }
+        pending.extend(columns.into_iter().map(|column| (source, column)));
+    }
+    let (mut seen, mut totals) = (std::collections::HashSet::new(), Vec::new());
+    while let Some((rel, column)) = pending.pop() {
+        if !seen.insert((ByAddress(rel.clone()), column)) {
+            continue;
+        }
+        match &rel.op {
+            RelOp::GroupAggregate { keys, .. } if keys.is_empty() => totals.push(rel.clone()),
+            RelOp::GroupAggregate { input, keys, .. } => {
+                pending.extend(keys.get(column).map(|key| (input, *key)));
+            }
+            RelOp::Calc {
+                input, projection, ..
+            } => {
+                let mut read = BTreeSet::new();
+                collect_unguarded(&projection[column], &mut read);
+                pending.extend(read.into_iter().map(|column| (input, column)));
+            }
+            RelOp::Join(join) => pending.push(match column.checked_sub(join.left.columns.len()) {
+                Some(column) => (&join.right, column),
+                None => (&join.left, column),
+            }),
+            // The other operators that accept updates begin with the columns of their inputs.
+            _ => {
+                let inputs = rel.inputs().into_iter();
+                let inputs = inputs.filter(|input| column < input.columns.len());
+                pending.extend(inputs.map(|input| (input, column)));
+            }
+        }
+    }
+    totals
+}
+
+/// Adds the columns that an expression divides by.
+fn collect_divisors(expr: &Expr, columns: &mut BTreeSet<usize>) {
+    visit_unguarded(expr, |node| match node {
+        Expr::BinaryExpr(BinaryExpr {
+            op: Operator::Divide | Operator::Modulo,
+            right,
+            ..
+        }) => collect_unguarded(right, columns),
+        Expr::ScalarFunction(call) if matches!(call.name(), "__divide" | "MOD") => {
+            let divisor = call.args.get(1).into_iter();
+            divisor.for_each(|divisor| collect_unguarded(divisor, columns));
+        }
+        _ => {}
+    });
+}
+
+fn collect_unguarded(expr: &Expr, columns: &mut BTreeSet<usize>) {
+    visit_unguarded(expr, |node| {
+        if matches!(node, Expr::Column(_)) {
+            collect_inputs(node, columns);
+        }
+    });
+}
+
+/// Skips the expressions with which a query handles a count of 0 itself.
+fn visit_unguarded(expr: &Expr, mut visit: impl FnMut(&Expr)) {
+    let walked = expr.apply(|node| {
+        visit(node);
+        Ok(match node {
+            Expr::Case(_) => TreeNodeRecursion::Jump,
+            Expr::ScalarFunction(call) if matches!(call.name(), "IF" | "NULLIF" | "GREATEST") => {
+                TreeNodeRecursion::Jump
+            }
+            _ => TreeNodeRecursion::Continue,
+        })
+    });
+    // The closure never fails, so neither does the walk.
+    debug_assert!(walked.is_ok());
+}
