@@ -128,7 +128,8 @@ fn a_sink_that_refuses_updates_names_the_remedy_that_fits() {
 
 #[test]
 fn values_that_change_between_a_row_and_its_retraction_are_told() {
-    let told = one("SELECT id, UUID() AS u FROM changes");
+    let ignore = "SET 'table.optimizer.non-deterministic-update.strategy' = 'IGNORE';";
+    let told = one(&format!("{ignore} SELECT id, UUID() AS u FROM changes"));
     assert!(
         told.starts_with("u = UUID() is non-deterministic"),
         "{told}"
@@ -144,11 +145,11 @@ fn values_that_change_between_a_row_and_its_retraction_are_told() {
         format!("{ttl} INSERT INTO by_page SELECT page, id, CAST(NOW() AS STRING) FROM changes");
     assert_eq!(warnings(&replaced), [""; 0]);
     let deeper = format!(
-        "{ttl} SELECT u, COUNT(*) FROM (SELECT UUID() AS u, n FROM ({grouped})) GROUP BY u"
+        "{ttl} {ignore} SELECT u, COUNT(*) FROM (SELECT UUID() AS u, n FROM ({grouped})) GROUP BY u"
     );
     assert!(one(&deeper).contains("u = UUID()"));
     let looked_up = format!(
-        "{ttl} SELECT c.id, f.page FROM (SELECT *, PROCTIME() AS p FROM changes) AS c JOIN files FOR SYSTEM_TIME AS OF c.p AS f ON c.id = f.id"
+        "{ttl} {ignore} SELECT c.id, f.page FROM (SELECT *, PROCTIME() AS p FROM changes) AS c JOIN files FOR SYSTEM_TIME AS OF c.p AS f ON c.id = f.id"
     );
     let told = warnings(&looked_up);
     assert!(
@@ -156,6 +157,116 @@ fn values_that_change_between_a_row_and_its_retraction_are_told() {
             .any(|advice| advice.starts_with("the lookup in 'files'")),
         "{told:?}"
     );
+}
+
+/// Plans a statement with the default settings, beside more tables.
+fn plan(statement: &str) -> Result<String, String> {
+    let kafka = "'connector' = 'kafka', 'topic' = 't', 'properties.bootstrap.servers' = 'b:1', 'scan.startup.mode' = 'earliest-offset', 'format' = 'debezium-json'";
+    let mut session = crate::plans::session(&format!(
+        "{TABLES}
+        CREATE TABLE stamped (id INT, page STRING, seen AS NOW(), p AS PROCTIME(), topic STRING METADATA VIRTUAL,
+          `offset` BIGINT METADATA VIRTUAL, PRIMARY KEY (id) NOT ENFORCED) WITH ({kafka});
+        CREATE TABLE log (page STRING, n BIGINT, at STRING) WITH ({kafka});
+        CREATE TABLE shown (id INT, u STRING) WITH ('connector' = 'print');"
+    ));
+    crate::plans::run(&mut session, &format!("EXPLAIN {statement}"))
+}
+
+#[test]
+fn a_retraction_that_would_miss_its_row_is_refused() {
+    for query in [
+        "SELECT id, UUID() FROM changes",
+        "SELECT id, UNIX_TIMESTAMP() FROM changes",
+        "SELECT id FROM changes WHERE RAND() < 0.5",
+        "SELECT id FROM stamped TABLESAMPLE BERNOULLI (50)",
+        "SELECT seen, COUNT(*) FROM stamped GROUP BY seen",
+        "SELECT MAX(`offset`) FROM stamped",
+        "SELECT a.id FROM changes a LEFT JOIN clicks b ON a.id = b.id AND a.id + b.id > RAND()",
+        "INSERT INTO by_page SELECT UUID(), COUNT(*), 'x' FROM clicks GROUP BY page",
+    ] {
+        let error = plan(query).unwrap_err();
+        assert!(
+            error.contains("retraction") && error.contains("'IGNORE'"),
+            "{query}: {error}"
+        );
+    }
+}
+
+#[test]
+fn rows_are_stored_only_if_their_retractions_need_them() {
+    let counts =
+        "SELECT page, COUNT(*), CAST(CURRENT_TIMESTAMP AS STRING) FROM clicks GROUP BY page";
+    let looked_up = |kind: &str| {
+        format!(
+            "INSERT INTO shown SELECT s.id, f.page FROM stamped s {kind} JOIN files FOR SYSTEM_TIME AS OF s.p AS f ON s.id = f.id"
+        )
+    };
+    for (statement, is_stored) in [
+        (format!("INSERT INTO by_page {counts}"), false),
+        (format!("INSERT INTO log {counts}"), true),
+        ("SELECT COUNT(*), NOW() FROM clicks".to_owned(), true),
+        ("SELECT id, `offset` FROM stamped".to_owned(), false),
+        (
+            "SELECT topic, COUNT(*) FROM stamped GROUP BY topic".to_owned(),
+            false,
+        ),
+        (
+            "INSERT INTO shown SELECT id, UUID() FROM changes".to_owned(),
+            false,
+        ),
+        (looked_up("LEFT"), false),
+        // The match may be gone when the row is deleted.
+        (looked_up("INNER"), true),
+    ] {
+        let text = plan(&statement).unwrap();
+        assert_eq!(text.contains("ChangelogNormalize"), is_stored, "{text}");
+    }
+}
+
+#[test]
+fn the_result_for_no_rows_comes_early_only_where_it_is_safe() {
+    use weir_proto::v1::group_aggregate::EmptyResult::{AtEnd, FromStart, WhenEmptied};
+    use weir_proto::v1::operator::Kind;
+    let total = "(SELECT COUNT(*) FROM changes)";
+    for (query, expected) in [
+        ("SELECT COUNT(*) FROM clicks".to_owned(), AtEnd),
+        ("SELECT COUNT(*) FROM changes".to_owned(), WhenEmptied),
+        ("SELECT 100 / COUNT(*) FROM changes".to_owned(), AtEnd),
+        (
+            "SELECT (SELECT COUNT(*) FROM files) FROM clicks".to_owned(),
+            AtEnd,
+        ),
+        (
+            format!("SELECT id FROM clicks WHERE {total} = 0"),
+            FromStart,
+        ),
+        (format!("SELECT id / {total} FROM clicks"), AtEnd),
+        (
+            format!("SELECT id / NULLIF({total}, 0) FROM clicks"),
+            FromStart,
+        ),
+    ] {
+        let mut session = crate::plans::session(TABLES);
+        let statement = parse_script(&query).unwrap().remove(0);
+        let StatementResult::Query(planned) = session.execute(&statement).unwrap() else {
+            panic!("{query} is no query");
+        };
+        let operators = planned
+            .graph
+            .vertices
+            .iter()
+            .flat_map(|vertex| &vertex.chain);
+        let modes = operators.filter_map(|operator| match &operator.kind {
+            Some(Kind::GroupAggregate(spec)) => Some(spec.empty_result()),
+            _ => None,
+        });
+        assert_eq!(Vec::from_iter(modes), [expected], "{query}");
+        assert_eq!(
+            planned.graph.format_version == 5,
+            expected != AtEnd,
+            "{query}"
+        );
+    }
 }
 
 #[test]

@@ -80,7 +80,7 @@ fn what_is_not_built_is_refused_by_name() {
             "SELECT * FROM t FOR SYSTEM_TIME AS OF PROCTIME();",
             "FOR SYSTEM_TIME AS OF",
         ),
-        ("SELECT * FROM t TABLESAMPLE SYSTEM (10);", "TABLESAMPLE"),
+        ("SELECT BITMAP_BUILD_AGG(1) FROM t;", "BITMAP_BUILD_AGG"),
     ] {
         on_table(statement).refuses(&[name, "not supported yet"]);
     }

@@ -175,8 +175,13 @@ impl Coercer {
         let common = comparison_type(&left_type, &right_type)
             .or_else(|| order_type(&left_type, &right_type).filter(|_| orders));
         let Some(common) = common else {
+            let remedy = if [&left_type, &right_type].contains(&&LogicalType::Variant) {
+                "extract the value with JSON_VALUE, as in JSON_VALUE(v, '$.type') = 'click'"
+            } else {
+                "CAST one of them"
+            };
             return Err(ExprError::Type(format!(
-                "cannot compare {left_type} with {right_type} ({op}); CAST one of them"
+                "cannot compare {left_type} with {right_type} ({op}); {remedy}"
             )));
         };
         let operand = |expr: Expr, own: &LogicalType, other: &LogicalType| {

@@ -41,6 +41,8 @@ pub struct TemporalJoin {
     retracts: bool,
     left_time: usize,
     left_keys: KeyEncoder,
+    /// The key columns in which NULL equals nothing. The versions of a view can have NULL there.
+    strict_keys: Vec<usize>,
     condition: Option<Arc<dyn PhysicalExpr>>,
     failed: FailedRows,
     joined: SchemaRef,
@@ -92,6 +94,10 @@ impl KeyedOperator for TemporalJoin {
             retracts: join.left_retracts,
             left_time,
             left_keys: pending.partition.encoder()?,
+            strict_keys: (join.left_keys.iter().enumerate())
+                .filter(|(place, _)| join.null_safe.get(*place) != Some(&true))
+                .map(|(_, column)| *column as usize)
+                .collect(),
             condition: condition.transpose()?,
             failed: FailedRows::new(&context.info),
             joined,
@@ -227,10 +233,15 @@ impl TemporalJoin {
         let left = waiting.project(&left)?;
         let times = millis(left.column(self.left_time))?;
         let keys = (&self.left_keys, &left);
-        // As in Flink, a NULL key finds the versions with a NULL key.
-        let found = self
+        let mut found = self
             .versions
             .find(keys, times.values(), &mut context.state)?;
+        let strict_keys = self.strict_keys.iter();
+        for nulls in strict_keys.filter_map(|key| left.column(*key).nulls()) {
+            for (version, is_valid) in found.iter_mut().zip(nulls) {
+                *version = version.filter(|_| is_valid);
+            }
+        }
         let expired = self.versions.expired(times.values(), previous_ms);
         self.late.at(&left, &expired, previous_ms);
         let (rows, versions) = self.partners(&left, &found)?;

@@ -48,6 +48,9 @@ pub(super) fn find(name: &str) -> Result<Option<&'static str>> {
     {
         return Ok(Some("GROUPING"));
     }
+    if name.eq_ignore_ascii_case("GROUP_ID") {
+        return Ok(Some("GROUP_ID"));
+    }
     Ok(names().find(|known| known.eq_ignore_ascii_case(name)))
 }
 

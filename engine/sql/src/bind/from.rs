@@ -1,6 +1,7 @@
 //! FROM: tables, views, subqueries and windowing functions.
 
 mod joins;
+mod sample;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -84,6 +85,7 @@ impl Binder<'_> {
     pub(super) fn relation(&mut self, factor: &TableFactor) -> Result<Named> {
         let (rel, mut scope) = self.factor(factor)?;
         self.exclude_from_wildcard(factor, &mut scope);
+        let rel = sample::apply(self.context, rel, factor).map_err(|error| error.at(factor))?;
         Ok((rel, scope))
     }
 
@@ -116,7 +118,6 @@ impl Binder<'_> {
                 alias,
                 args: None,
                 version: None,
-                sample: None,
                 with_hints,
                 ..
             } => {
@@ -131,7 +132,7 @@ impl Binder<'_> {
                 lateral: false,
                 subquery,
                 alias,
-                sample: None,
+                ..
             } => {
                 let rel = values::named_like(self.query(subquery)?, subquery, alias.as_ref())?;
                 aliased(rel, None, alias.as_ref())
@@ -267,12 +268,6 @@ fn refused(context: &PlanContext<'_>, factor: &TableFactor) -> SqlError {
         TableFactor::Table {
             version: Some(_), ..
         } => "FOR SYSTEM_TIME AS OF outside the right side of a join",
-        TableFactor::Table {
-            sample: Some(_), ..
-        }
-        | TableFactor::Derived {
-            sample: Some(_), ..
-        } => "TABLESAMPLE",
         TableFactor::Derived { lateral: true, .. } => "LATERAL",
         TableFactor::NestedJoin { .. } => "an alias on a parenthesized join",
         TableFactor::Pivot { .. } => "PIVOT",

@@ -13,6 +13,7 @@ use super::batch_time::{self, NullTime};
 use super::call::is_proctime;
 use super::expr::Analyzer;
 use super::from::{assign, check_time_column};
+use super::grouping_sets::is_no_key;
 use super::literal;
 use super::scope::{Naming, Scope, ScopeColumn};
 use super::select_list::{SelectExpr, SelectValue};
@@ -80,7 +81,8 @@ pub(super) fn rewrite(
         .map_err(|e| e.at(written))?;
     let others: Vec<&Expr> = group_by.iter().filter(|expr| *expr != written).collect();
     if kind == WindowKind::Session {
-        window.partition = from.partition(context, &others)?;
+        let keys = Vec::from_iter(others.iter().copied().filter(|expr| !is_no_key(expr)));
+        window.partition = from.partition(context, &keys)?;
     }
     let assigned = assign(from.input.clone(), window);
     let scope = with_window(&from.scope, &assigned);

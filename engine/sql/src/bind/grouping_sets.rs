@@ -1,5 +1,6 @@
 //! GROUPING SETS, ROLLUP and CUBE: the input once for each set, with NULL in the keys that the set has not, and the number of the set as one more key.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use datafusion_common::ScalarValue;
@@ -10,6 +11,7 @@ use weir_dataflow::types::{LogicalField, LogicalType};
 use super::call::implicit_cast;
 use crate::context::PlanContext;
 use crate::error::{Result, SqlError};
+use crate::parse::group_by;
 use crate::rel::expr::{column, literal_expr};
 use crate::rel::inputs::input_ref;
 use crate::rel::{Column, Rel, RelOp, RelRef, expr_schema};
@@ -29,9 +31,8 @@ impl Grouping {
     pub fn of(group_by: &[ast::Expr]) -> Result<Self> {
         // GROUP BY (a, b) is GROUP BY a, b.
         let mut written = flat(group_by);
-        if written.is_empty() {
-            written = group_by.to_vec();
-        }
+        written.retain(|expr| !is_no_key(expr));
+        let is_distinct = group_by.iter().any(group_by::is_distinct);
         let group_by = &written;
         let has_sets = group_by.iter().any(|expr| elements(expr).is_some());
         if !has_sets {
@@ -69,11 +70,20 @@ impl Grouping {
             }
             sets = product;
         }
+        if is_distinct {
+            let mut seen = BTreeSet::new();
+            sets.retain(|set| seen.insert(BTreeSet::from_iter(set.clone())));
+        }
         Ok(Self {
             keys,
             sets: Some(sets),
         })
     }
+}
+
+/// Whether an element of GROUP BY is `()` or DISTINCT.
+pub(super) fn is_no_key(element: &ast::Expr) -> bool {
+    group_by::is_distinct(element) || matches!(element, ast::Expr::Tuple(keys) if keys.is_empty())
 }
 
 /// The sets of one element; `None` if it is a plain expression.
@@ -185,25 +195,44 @@ fn number_of(set: usize) -> Expr {
 
 /// GROUPING(a, b): a bit for each argument, the first one highest; 1 if the set of the row has it not.
 pub(super) fn grouping(arguments: &[usize], sets: Option<&[Vec<usize>]>, set: &Expr) -> Expr {
-    let bits = |set: &[usize]| {
-        let bits = arguments
+    by_set(sets, set, |sets, number| {
+        let is_missing = |key| i64::from(!sets[number].contains(key));
+        arguments
             .iter()
-            .fold(0i64, |bits, key| bits << 1 | i64::from(!set.contains(key)));
-        literal_expr(ScalarValue::Int64(Some(bits)))
-    };
-    let Some((last, others)) = sets.and_then(<[Vec<usize>]>::split_last) else {
+            .fold(0, |bits, key| bits << 1 | is_missing(key))
+    })
+}
+
+/// GROUP_ID(): how many earlier sets have the same keys as the set of the row.
+pub(super) fn group_id(sets: Option<&[Vec<usize>]>, set: &Expr) -> Expr {
+    by_set(sets, set, |sets, number| {
+        let own = BTreeSet::from_iter(&sets[number]);
+        let is_equal = |other| i64::from(BTreeSet::from_iter(other) == own);
+        sets[..number].iter().map(is_equal).sum()
+    })
+}
+
+/// A value that depends on the number of the row's set. It is 0 without grouping sets.
+fn by_set(
+    sets: Option<&[Vec<usize>]>,
+    set: &Expr,
+    value: impl Fn(&[Vec<usize>], usize) -> i64,
+) -> Expr {
+    let Some(sets) = sets.filter(|sets| !sets.is_empty()) else {
         return literal_expr(ScalarValue::Int64(Some(0)));
     };
-    if others.is_empty() {
-        return bits(last);
+    let literal = |number| literal_expr(ScalarValue::Int64(Some(value(sets, number))));
+    let last = sets.len() - 1;
+    if last == 0 {
+        return literal(last);
     }
-    let branches = others.iter().enumerate().map(|(number, others)| {
+    let branches = (0..last).map(|number| {
         let is_set = set.clone().eq(number_of(number));
-        (Box::new(is_set), Box::new(bits(others)))
+        (Box::new(is_set), Box::new(literal(number)))
     });
     Expr::Case(Case::new(
         None,
         branches.collect(),
-        Some(Box::new(bits(last))),
+        Some(Box::new(literal(last))),
     ))
 }

@@ -108,6 +108,9 @@ impl Values {
                 proctime.name = ast::ObjectName::from(vec![Ident::new("PROCTIME")]);
                 return Ok(Some(ast::Expr::Function(proctime)));
             }
+            "PREV" if matches!(&arguments[..], [_, offset] if whole(offset) == Ok(0)) => {
+                return self.navigation(Pick::Last, &name, &arguments).map(Some);
+            }
             "PREV" | "NEXT" | "CLASSIFIER" | "MATCH_NUMBER" | "FINAL" | "RUNNING" => {
                 let error = SqlError::unsupported(format!("{name} in MATCH_RECOGNIZE"));
                 return Err(match name.as_str() {

@@ -235,8 +235,14 @@ impl Scope {
             .collect();
         let error = SqlError::new(format!("column '{}' is ambiguous", name.value))
             .at_location(name.span.start);
-        if candidates.is_empty() {
-            return error;
+        if BTreeSet::from_iter(&candidates).len() < candidates.len().max(2) {
+            let is_window =
+                ["window_start", "window_end", "window_time"].contains(&name.value.as_str());
+            return error.hint(if is_window {
+                "a window function adds a column of this name, so rename the one of its input with AS"
+            } else {
+                "a table or subquery has two columns of this name, so rename one with AS"
+            });
         }
         error.hint(format!("use {}", candidates.join(" or ")))
     }

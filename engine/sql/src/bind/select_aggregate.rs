@@ -213,7 +213,7 @@ fn group_sets(
             column: input.columns[expanded.set].clone(),
         });
     }
-    let is_grouping = |call: &&AggregateCall| call.function == "GROUPING";
+    let is_grouping = |call: &&AggregateCall| matches!(call.function, "GROUPING" | "GROUP_ID");
     let counted: Vec<AggregateCall> = calls.iter().filter(|c| !is_grouping(c)).cloned().collect();
     let mut grouped = group(context, input, scope, &keys, &counted)?;
     if counted.len() == calls.len() {
@@ -242,7 +242,10 @@ fn group_sets(
         };
         results.push(input_ref(columns.len()));
         columns.push(column("GROUPING", field));
-        projection.push(grouping_sets::grouping(&arguments, sets, &set));
+        projection.push(match call.function {
+            "GROUP_ID" => grouping_sets::group_id(sets, &set),
+            _ => grouping_sets::grouping(&arguments, sets, &set),
+        });
     }
     grouped.results = results;
     grouped.rel = Rel::calc(grouped.rel, None, projection, columns);
@@ -275,6 +278,21 @@ fn group(
             key_columns.len() - 1
         }));
     }
+    // A relation needs a column, even for GROUP BY () without an aggregate.
+    let count = [AggregateCall {
+        digest: 0,
+        function: "COUNT",
+        arguments: Vec::new(),
+        distinct: false,
+        filter: None,
+        argument_types: Vec::new(),
+        python: None,
+    }];
+    let calls = if keys.is_empty() && calls.is_empty() {
+        &count
+    } else {
+        calls
+    };
     let calls = &aggregate::resolve(context, calls, scope, windowed)?;
     let aggregates = aggregates(scope, calls, &mut before)?;
     let out = grouped_columns(&before, &key_columns, &aggregates, calls)?;

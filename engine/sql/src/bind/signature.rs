@@ -1,7 +1,7 @@
 //! Arguments of table functions, by position or by name: `f(TABLE t, DESCRIPTOR(c))`, `f(DATA => TABLE t)`.
 //!
 //! The dialect reads the argument `TABLE bid` as a call of a function that is named `TABLE`, with the table's name as its only argument;
-//! `PARTITION BY a, b` becomes the PARTITION BY of its OVER.
+//! `PARTITION BY a, b` becomes the PARTITION BY of its OVER. A query with PARTITION BY takes the place of the name.
 
 use sqlparser::ast::{
     Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentList, FunctionArguments, Ident,
@@ -129,6 +129,9 @@ impl Signature {
                         TvfInput::Table(ObjectName::from(parts.clone())),
                         partition_by,
                     )),
+                    Some([FunctionArg::Unnamed(FunctionArgExpr::Expr(query))]) => {
+                        Ok((self.input(parameter, query)?.0, partition_by))
+                    }
                     _ => Err(wrong()),
                 }
             }

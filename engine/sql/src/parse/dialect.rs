@@ -4,8 +4,9 @@
 //!
 //! | Flink | tree |
 //! | --- | --- |
-//! | `TABLE bid [PARTITION BY a]` as an argument | see `signature` |
+//! | `TABLE bid [PARTITION BY a]` or `(SELECT ...) PARTITION BY a` as an argument | see `signature` |
 //! | `CAST(x AS type)`, `TRY_CAST(x AS type)` | [`Expr::Cast`] whose type is [`DataType::Custom`]; [`crate::parse::types::cast_type`] gives it back |
+//! | `GROUP BY DISTINCT a` | see [`crate::parse::group_by`] |
 //! | `MAP['a', 1]` | a call of the function `MAP` |
 //! | `JSON_VALUE(x, y RETURNING INT)`, `IS JSON` and the like | see [`crate::parse::forms`] |
 //!
@@ -17,13 +18,13 @@ use sqlparser::ast::{
     CastKind, DataType, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentList,
     FunctionArguments, Ident, ObjectName, WindowSpec, WindowType,
 };
-use sqlparser::dialect::Dialect;
+use sqlparser::dialect::{Dialect, Precedence};
 use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Span, Token};
 
 use super::words::{self, is_word_at};
-use super::{errors, forms, types};
+use super::{errors, escapes, forms, types};
 use crate::budget::{self, STEPS_PER_SYNTAX_NODE};
 use crate::error::SqlError;
 
@@ -88,6 +89,7 @@ impl Dialect for FlinkDialect {
         }
         let word = match &parser.peek_token_ref().token {
             Token::LParen => return forms::difference(parser),
+            Token::LBrace if is_word_at(parser, 1, "FN") => return Some(escapes::function(parser)),
             Token::Word(word) if word.quote_style.is_none() => word.value.to_ascii_uppercase(),
             _ => return None,
         };
@@ -108,12 +110,32 @@ impl Dialect for FlinkDialect {
         }
     }
 
+    fn get_next_precedence(&self, parser: &Parser) -> Option<Result<u8, ParserError>> {
+        match parser.peek_token_ref().token {
+            // It only ends the key of a JSON object.
+            Token::Colon => Some(Ok(self.prec_unknown())),
+            Token::Word(_) if words::are_words(parser, &["PARTITION", "BY"]) => {
+                Some(Ok(self.prec_value(Precedence::Or)))
+            }
+            _ => None,
+        }
+    }
+
     fn parse_infix(
         &self,
         parser: &mut Parser,
         operand: &Expr,
         _precedence: u8,
     ) -> Option<Result<Expr, ParserError>> {
+        if words::are_words(parser, &["PARTITION", "BY"]) {
+            let span = parser.peek_token_ref().span;
+            return Some(match operand {
+                Expr::Subquery(_) | Expr::Nested(_) => {
+                    forms::copy(operand).and_then(|query| partitioned(parser, query, span))
+                }
+                _ => parser.expected("')'", parser.peek_token()),
+            });
+        }
         forms::infix(self, parser, operand)
     }
 }
@@ -150,7 +172,11 @@ fn table_argument(parser: &mut Parser) -> Result<Expr, ParserError> {
     parser.advance_token();
     let name = words::object_name(parser)?;
     let idents = name.0.iter().filter_map(|part| part.as_ident().cloned());
-    let relation = Expr::CompoundIdentifier(idents.collect());
+    partitioned(parser, Expr::CompoundIdentifier(idents.collect()), span)
+}
+
+/// A table name or a query, with the PARTITION BY that may follow it.
+fn partitioned(parser: &mut Parser, relation: Expr, span: Span) -> Result<Expr, ParserError> {
     let over = if is_word_at(parser, 0, "PARTITION") {
         parser.expect_keywords(&[Keyword::PARTITION, Keyword::BY])?;
         let partition_by = if parser.consume_token(&Token::LParen) {
@@ -193,7 +219,7 @@ fn ident(value: &str, span: Span) -> Ident {
     Ident::with_span(span, value)
 }
 
-fn call(name: Ident, args: Vec<Expr>, over: Option<WindowType>) -> Expr {
+pub(super) fn call(name: Ident, args: Vec<Expr>, over: Option<WindowType>) -> Expr {
     let args = args
         .into_iter()
         .map(|arg| FunctionArg::Unnamed(FunctionArgExpr::Expr(arg)));

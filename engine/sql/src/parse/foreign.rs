@@ -155,6 +155,7 @@ impl Visitor for Check {
         let error = match factor {
             TableFactor::Table {
                 name,
+                args,
                 version,
                 with_hints,
                 partitions,
@@ -184,9 +185,19 @@ impl Visitor for Check {
                     json_path.is_some(),
                     foreign("a JSON path after a table name"),
                 ),
-                (sample.is_some(), SqlError::unsupported("TABLESAMPLE")),
+                (
+                    sample.is_some() && (version.is_some() || args.is_some()),
+                    SqlError::unsupported(
+                        "TABLESAMPLE on a table function or with FOR SYSTEM_TIME AS OF",
+                    ),
+                ),
                 (!index_hints.is_empty(), foreign("an index hint")),
             ]),
+            TableFactor::Derived {
+                lateral: true,
+                sample: Some(_),
+                ..
+            } => Some(SqlError::unsupported("TABLESAMPLE on a LATERAL subquery")),
             TableFactor::Pivot { .. } => Some(foreign("PIVOT")),
             TableFactor::Unpivot { .. } => Some(foreign("UNPIVOT")),
             TableFactor::JsonTable { .. } => Some(foreign("JSON_TABLE")),

@@ -1,5 +1,5 @@
 //! Calls and conditions with a syntax of their own that sqlparser does not have: the JSON functions with their clauses, TRIM(LEADING FROM x),
-//! CASE x WHEN a, b THEN, IS JSON, BETWEEN SYMMETRIC.
+//! CASE x WHEN a, b THEN, IS JSON, BETWEEN SYMMETRIC, POSITION(a IN b FROM n), INTERVAL n DAY, DECIMAL '1.5'.
 //!
 //! In the tree, a clause of a JSON function is a named argument (`ON_EMPTY => 'NULL'`), a pair of JSON_OBJECT is a named argument whose name is
 //! the key's expression, and IS JSON is a call of IS_JSON. `bind::json` reads them.
@@ -7,21 +7,22 @@
 use sqlparser::ast::helpers::attached_token::AttachedToken;
 use sqlparser::ast::{
     BinaryOperator, CaseWhen, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgOperator,
-    FunctionArgumentClause, FunctionArgumentList, FunctionArguments, Ident, JsonNullClause,
-    ObjectName, TrimWhereField, UnaryOperator, Value,
+    FunctionArgumentClause, FunctionArgumentList, FunctionArguments, Ident, Interval,
+    JsonNullClause, ObjectName, TrimWhereField, UnaryOperator, Value,
 };
 use sqlparser::dialect::{Dialect, Precedence};
 use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Span, Token};
 
+use super::dialect::{self, FlinkDialect};
 use super::words::{self, accept, are_words, is_word_at};
-use super::{errors, types};
+use super::{errors, reserved, types};
 use crate::budget;
 
 type Parsed<T> = Result<T, ParserError>;
 
-/// The forms that start with a word and `(`, or with CASE.
+/// The forms that start with a word.
 pub(crate) fn prefix(parser: &mut Parser, word: &str, next: &Token) -> Option<Parsed<Expr>> {
     Some(match (word, next) {
         ("JSON_VALUE", Token::LParen) => json_value(parser),
@@ -30,7 +31,10 @@ pub(crate) fn prefix(parser: &mut Parser, word: &str, next: &Token) -> Option<Pa
         ("JSON_OBJECT" | "JSON_OBJECTAGG", Token::LParen) => json_object(parser),
         ("JSON_ARRAY" | "JSON_ARRAYAGG", Token::LParen) => json_array(parser),
         ("TRIM", Token::LParen) => trim(parser),
+        ("POSITION", Token::LParen) => position(parser),
         ("CASE", _) => case(parser),
+        ("DECIMAL", Token::SingleQuotedString(_)) => decimal(parser),
+        ("INTERVAL", _) if has_computed_count(parser) => computed_interval(parser),
         _ => return None,
     })
 }
@@ -386,6 +390,93 @@ fn trimmed(operand: Expr, place: Option<TrimWhereField>, what: Option<Box<Expr>>
         trim_what: what,
         trim_characters: None,
     }
+}
+
+/// `POSITION(part IN text [FROM start])`, or with commas.
+fn position(parser: &mut Parser) -> Parsed<Expr> {
+    let name = open(parser)?;
+    let part = parser.parse_subexpr(FlinkDialect.prec_value(Precedence::Between))?;
+    let mut args = vec![part];
+    if accept(parser, "IN") {
+        args.push(parser.parse_expr()?);
+        if accept(parser, "FROM") {
+            args.push(parser.parse_expr()?);
+        }
+    } else if parser.consume_token(&Token::Comma) {
+        args.extend(parser.parse_comma_separated(Parser::parse_expr)?);
+    }
+    parser.expect_token(&Token::RParen)?;
+    Ok(dialect::call(name, args, None))
+}
+
+/// `DECIMAL '1.50'` is `1.50`.
+fn decimal(parser: &mut Parser) -> Parsed<Expr> {
+    parser.advance_token();
+    let token = parser.peek_token();
+    let written = words::string(parser, "a number in single quotes")?;
+    let written = written.trim();
+    let number = written.strip_prefix(['+', '-']).unwrap_or(written);
+    let digits = number.replacen('.', "", 1);
+    if digits.is_empty() || !digits.bytes().all(|digit| digit.is_ascii_digit()) {
+        return parser.expected("a decimal number such as '1.50'", token);
+    }
+    let number = Expr::Value(Value::Number(number.to_owned(), false).with_span(token.span));
+    Ok(if written.starts_with('-') {
+        Expr::UnaryOp {
+            op: UnaryOperator::Minus,
+            expr: Box::new(number),
+        }
+    } else {
+        number
+    })
+}
+
+/// Whether a name or a parenthesis follows INTERVAL, possibly after a sign.
+fn has_computed_count(parser: &Parser) -> bool {
+    let is_signed = parser.peek_nth_token_ref(1).token == Token::Minus;
+    let count = &parser.peek_nth_token_ref(1 + usize::from(is_signed)).token;
+    match count {
+        Token::Word(_) => !reserved::is_reserved(count),
+        other => *other == Token::LParen,
+    }
+}
+
+/// `INTERVAL n DAY` and `INTERVAL (n + 1) DAY` are multiples of `INTERVAL '1' DAY`.
+fn computed_interval(parser: &mut Parser) -> Parsed<Expr> {
+    let span = parser.next_token().span;
+    let one = if parser.consume_token(&Token::Minus) {
+        "-1"
+    } else {
+        "1"
+    };
+    let count = if parser.consume_token(&Token::LParen) {
+        let count = parser.parse_expr()?;
+        parser.expect_token(&Token::RParen)?;
+        Expr::Nested(Box::new(count))
+    } else {
+        let mut names = vec![words::identifier(parser)?];
+        while parser.consume_token(&Token::Period) {
+            names.push(words::identifier(parser)?);
+        }
+        match <[Ident; 1]>::try_from(names) {
+            Ok([name]) => Expr::Identifier(name),
+            Err(names) => Expr::CompoundIdentifier(names),
+        }
+    };
+    let unit = Expr::Interval(Interval {
+        value: Box::new(Expr::Value(
+            Value::SingleQuotedString(one.to_owned()).with_span(span),
+        )),
+        leading_field: Some(parser.parse_date_time_field()?),
+        leading_precision: None,
+        last_field: None,
+        fractional_seconds_precision: None,
+    });
+    Ok(Expr::Nested(Box::new(Expr::BinaryOp {
+        left: Box::new(count),
+        op: BinaryOperator::Multiply,
+        right: Box::new(unit),
+    })))
 }
 
 /// `CASE x WHEN a, b THEN r` is `CASE x WHEN a THEN r WHEN b THEN r`.

@@ -73,7 +73,12 @@ pub(super) fn bind(
     let upcoming = tokens.as_slice();
     let mut tokens = tokens.iter().cloned().enumerate().peekable();
     while let Some((at, TokenWithSpan { token, mut span })) = tokens.next() {
-        let name = (token == Token::Colon)
+        // In JSON_OBJECT('key':column), the colon is a separator.
+        let follows_key = || {
+            let before = upcoming[..at].last().map(|before| &before.token);
+            matches!(before, Some(Token::SingleQuotedString(_)))
+        };
+        let name = (token == Token::Colon && !follows_key())
             .then(|| tokens.next_if(|(_, it)| matches!(it.token, Token::Word(_))))
             .flatten();
         let value = match (&token, &name) {

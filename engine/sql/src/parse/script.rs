@@ -12,8 +12,8 @@ use super::hints::Pending;
 use super::parameters::{self, Parameters};
 use super::words::{is_word, is_word_at};
 use super::{
-    backtracking, comments, depth, errors, foreign, keywords, line_ends, match_recognize, misspelt,
-    short_queries, statement,
+    backtracking, comments, depth, errors, escapes, foreign, group_by, keywords, line_ends,
+    match_recognize, misspelt, short_queries, statement,
 };
 use crate::budget::{self, Budget};
 use crate::error::{Result, SqlError};
@@ -132,6 +132,7 @@ fn tokenize(text: &str, parameters: Option<&Parameters>) -> Result<Vec<TokenWith
         if !patterns
             .peek()
             .is_some_and(|pattern| pattern.contains(&index))
+            && !(token.token == Token::LBrace && escapes::begins(&tokens[index..]))
         {
             check_token(token)?;
         }
@@ -224,7 +225,7 @@ fn parse_tokens(
 ) -> Result<Vec<Spanned>> {
     let source = Source::new(text);
     let mut hints = Pending::collect(&tokens);
-    let tokens = short_queries::expand(without_lateral(tokens));
+    let tokens = short_queries::expand(group_by::with_quantifiers(without_lateral(tokens)));
     let tokens = match_recognize::spell_out(tokens);
     let tokens = match_recognize::move_within(match_recognize::name_queries(tokens));
     let mut parser = Parser::new(&FlinkDialect).with_tokens_with_locations(tokens.clone());

@@ -175,7 +175,10 @@ const REFUSED: &[(&str, &str)] = &[
         "WITH RECURSIVE x AS (SELECT 1) SELECT * FROM x",
         "WITH RECURSIVE",
     ),
-    ("SELECT * FROM t TABLESAMPLE BERNOULLI (10)", "TABLESAMPLE"),
+    (
+        "SELECT * FROM t, LATERAL (SELECT 1) x TABLESAMPLE BERNOULLI (10)",
+        "TABLESAMPLE on a LATERAL subquery",
+    ),
 ];
 
 #[test]

@@ -11,7 +11,10 @@ pub(crate) fn result_type(
     arguments: &[LogicalField],
     may_be_empty: bool,
 ) -> Result<LogicalField> {
-    if function == "GROUPING" {
+    if function == "GROUP_ID" && !arguments.is_empty() {
+        return Err(SqlError::new("GROUP_ID takes no arguments").hint("use GROUPING_ID"));
+    }
+    if matches!(function, "GROUPING" | "GROUP_ID") {
         return Ok(LogicalField {
             logical_type: LogicalType::BigInt,
             nullable: false,

@@ -8,7 +8,7 @@ use weir_proto::v1::JoinKind;
 
 use super::inputs::collect_inputs;
 use super::sink::SinkPlan;
-use super::{Column, Join, JoinShape, Rel, RelOp, Scan, WindowSource, keys, text};
+use super::{Column, Join, JoinShape, Rel, RelOp, Scan, keys, text};
 
 /// Metadata that is the same in all changes of a row, by the end of its key.
 const ORIGINS: [&str; 8] = [
@@ -190,14 +190,6 @@ fn search(rel: &Rel, compared: &Compared, found: &mut Vec<Finding>) {
         ),
         RelOp::ChangelogNormalize { input, key, .. } => {
             search(input, &Compared::stored(key.clone(), true), found)
-        }
-        RelOp::WindowAggregate {
-            input,
-            window: WindowSource::Assign(window),
-            ..
-        } if window.processing_time => {
-            let read = (0..input.columns.len()).filter(|at| *at != window.time_column);
-            search(input, &Compared::stored(read, false), found)
         }
         RelOp::Union { inputs } => inputs
             .iter()

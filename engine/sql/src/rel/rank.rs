@@ -10,8 +10,11 @@ use sqlparser::tokenizer::Location;
 use weir_dataflow::types::{LogicalField, LogicalType};
 
 use super::expr::{column, conjunction, conjuncts, literal_expr};
-use super::inputs::{as_input_ref, input_ref};
-use super::{Column, Over, Rank, RankEnd, Rel, RelOp, RelRef, SortKey, TimeAttribute, guard};
+use super::inputs::{all_inputs, as_input_ref, input_ref, replace_inputs};
+use super::walk::with_inputs;
+use super::{
+    Column, Over, Rank, RankEnd, Rel, RelOp, RelRef, SortKey, TimeAttribute, filter_by, guard,
+};
 
 /// What a [`Rank`] is carried out as.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -134,15 +137,42 @@ pub(crate) fn bound(input: &RelRef, filter: &Expr) -> Option<(RelRef, Option<Exp
             let calc = Rel::calc(below, rest, projection.clone(), input.columns.clone());
             Some((calc, conjunction(above)))
         }
+        // A condition on the keys removes whole groups.
+        RelOp::GroupAggregate {
+            input: below, keys, ..
+        } if reads_over(input) => {
+            let (on_keys, above): (Vec<_>, Vec<_>) = (conjuncts(filter).into_iter())
+                .partition(|part| !part.is_volatile() && all_inputs(part, |at| at < keys.len()));
+            let moved = replace_inputs(&conjunction(on_keys)?, |at| input_ref(keys[at]));
+            let (below, rest) = bound(below, &moved)?;
+            let below = filter_by(below, Vec::from_iter(rest));
+            Some((with_inputs(input, vec![below]), conjunction(above)))
+        }
         _ => None,
     }
 }
 
 fn reads_over(rel: &Rel) -> bool {
     match &rel.op {
+        RelOp::GroupAggregate { input, .. } => {
+            over_below(input).is_some_and(|over| !runs_as_over(over))
+        }
         RelOp::Calc { input, .. } => reads_over(input),
         op => matches!(op, RelOp::Over(_)),
     }
+}
+
+fn over_below(rel: &Rel) -> Option<&Over> {
+    match &rel.op {
+        RelOp::Calc { input, .. } => over_below(input),
+        RelOp::Over(over) => Some(over),
+        _ => None,
+    }
+}
+
+/// With a single ascending sort column, the query is valid without a bound too, and savepoints may hold the state of that OVER aggregation.
+fn runs_as_over(over: &Over) -> bool {
+    matches!(over.order.as_slice(), [key] if !key.descending)
 }
 
 fn bound_over(input: &RelRef, over: &Over, filter: &Expr) -> Option<(RelRef, Option<Expr>)> {
@@ -163,9 +193,7 @@ fn bound_over(input: &RelRef, over: &Over, filter: &Expr) -> Option<(RelRef, Opt
             rest.push(condition);
         }
     }
-    // As an OVER aggregation the query is valid too if the order is a single ascending column, and savepoints may hold that operator's state.
-    let runs_as_over = matches!(over.order.as_slice(), [key] if !key.descending);
-    if range.end.is_none() && !runs_as_over {
+    if range.end.is_none() && !runs_as_over(over) {
         rest.retain(|condition| !range.narrow_to_list(condition, at));
     }
     let end = range.end?;

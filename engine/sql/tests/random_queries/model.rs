@@ -47,6 +47,9 @@ impl Query {
                 let select = |row: &Row| columns.iter().map(|column| column.value(row)).collect();
                 rows.iter().map(select).collect()
             }
+            Op::Aggregate { input, keys, calls } if keys.is_empty() => {
+                vec![with(&Row::new(), calls, input.rows(contents).iter())]
+            }
             Op::Aggregate { input, keys, calls } => groups(&input.rows(contents), keys)
                 .into_iter()
                 .map(|(key, rows)| with(&key, calls, rows.into_iter()))

@@ -365,6 +365,8 @@ impl Query {
         match &self.op {
             Op::Deduplicate { last, .. } => !last,
             Op::Over { .. } => true,
+            // Its row for no rows may come only at the end.
+            Op::Aggregate { keys, .. } if keys.is_empty() => true,
             _ => self.inputs().into_iter().any(Self::waits),
         }
     }

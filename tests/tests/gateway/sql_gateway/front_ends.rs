@@ -32,7 +32,7 @@ fn cases() -> Vec<(&'static str, Value)> {
         ("SELECT m FROM numbers", json!("sql-unknown-name")),
         ("SELECT n, COUNT(*) FROM numbers", json!("sql-invalid")),
         (
-            "SELECT n FROM numbers TABLESAMPLE BERNOULLI (5)",
+            "SELECT BITMAP_BUILD_AGG(n) FROM numbers",
             json!("sql-unsupported"),
         ),
         ("SELECT n / (n - 1) FROM numbers", json!("job-failed")),

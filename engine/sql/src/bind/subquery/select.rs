@@ -17,6 +17,7 @@ use super::{Named, STEPS_PER_RETRY, Sub, aligned, conjunction, conjuncts, has_su
 use crate::bind::correlation::{
     Correlation, List, Mixed, is_by_equality, needs_outer_rows, reads, take_out,
 };
+use crate::bind::grouping_sets::is_no_key;
 use crate::bind::query::{Binder, project, qualify, refuse_select_clauses};
 use crate::bind::scope::Scope;
 use crate::bind::select_aggregate;
@@ -212,8 +213,7 @@ impl Selection {
 
     /// Whether all rows form one group.
     fn is_total(&self) -> bool {
-        let is_empty = |key: &ast::Expr| matches!(key, ast::Expr::Tuple(keys) if keys.is_empty());
-        self.is_grouped() && self.group_by.iter().all(is_empty)
+        self.is_grouped() && self.group_by.iter().all(is_no_key)
     }
 
     /// The outer columns that clauses other than WHERE read.

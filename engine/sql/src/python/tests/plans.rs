@@ -56,8 +56,9 @@ fn non_deterministic_calls_run_once_per_occurrence() {
     );
     let counts = "(SELECT x, COUNT(*) AS n FROM t GROUP BY x)";
     let session = &mut with_functions();
+    let ignore = "SET 'table.optimizer.non-deterministic-update.strategy' = 'IGNORE';";
     for (call, is_advised) in [("dice(n)", true), ("f(n)", false)] {
-        let warnings = graph(session, &format!("SELECT {call} FROM {counts}")).warnings;
+        let warnings = graph(session, &format!("{ignore} SELECT {call} FROM {counts}")).warnings;
         let advised = warnings.iter().any(|it| it.contains("non-deterministic"));
         assert_eq!(advised, is_advised, "{call}: {warnings:?}");
     }
