@@ -254,8 +254,8 @@ fn volatile(name: &str, expr: &Expr, columns: &[Column]) -> Option<Finding> {
         cause: Cause::Function,
         advice: format!(
             "{name} = {} is non-deterministic, so a retraction may not match the original row; \
-             compute it before the operation that produces updates, or only in the outermost SELECT \
-             list for a sink with a PRIMARY KEY",
+             compute it before the operation that produces updates, or use it only in the outermost SELECT \
+             list, beside a unique key such as a table's PRIMARY KEY",
             text::expr(expr, columns)
         ),
     })

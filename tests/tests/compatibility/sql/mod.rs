@@ -5,7 +5,7 @@ pub mod fixture;
 
 use weir_tests::tier;
 
-use crate::compatibility::release::{entries, fixtures};
+use crate::compatibility::release::{entries, fixtures, name};
 use fixture::{Fixture, Program};
 
 fn group(name: &str) -> Vec<Fixture> {
@@ -37,7 +37,7 @@ fn with_savepoint(name: &str) -> Vec<Fixture> {
 
 macro_rules! groups {
     (stateless: $($stateless:ident)*; stateful: $($stateful:ident)*;) => {
-        const GROUPS: &[&str] = &[$(stringify!($stateless),)* $(stringify!($stateful),)* "replanned"];
+        const GROUPS: &[&str] = &[$(stringify!($stateless),)* $(stringify!($stateful),)* "changes", "replanned"];
 
         /// `EXECUTE PLAN` of the released plan over the whole input.
         mod plans {
@@ -58,7 +58,7 @@ macro_rules! groups {
 
 groups! {
     stateless: batch changelog_functions expressions functions lookup_joins unnest;
-    stateful: aggregates changelog_modes changelog_normalize changes deduplication interval_joins
+    stateful: aggregates changelog_modes changelog_normalize deduplication interval_joins
         joins match_recognize multi_joins over queries ranks set_operations state sums
         temporal_joins ttl variant windows;
 }
@@ -67,6 +67,28 @@ groups! {
 fn released_plans_resume_from_released_savepoints() {
     let fixtures = GROUPS.iter().filter_map(|name| with_savepoint(name).pop());
     check(fixtures.collect(), |fixture| fixture.resume(Program::Plan));
+}
+
+/// The planner of 0.3.0 dropped rows of a LATERAL count and stored no looked-up rows, so these two scripts get other operators.
+mod changes {
+    use super::*;
+
+    #[test]
+    fn the_released_plan_resumes_with_all_state() {
+        check(group("changes"), |fixture| fixture.resume(Program::Plan));
+    }
+
+    #[test]
+    fn the_script_resumes_with_all_state_unless_its_plan_was_wrong() {
+        check(group("changes"), |fixture| {
+            let was_wrong = ["count_in_lateral", "lookup"].contains(&name(&fixture.directory));
+            match fixture.resume(Program::Script) {
+                Err(error) if was_wrong && error.contains("would start empty") => Ok(()),
+                Ok(()) if was_wrong => Err("the state of another plan was accepted".to_owned()),
+                outcome => outcome,
+            }
+        });
+    }
 }
 
 /// The planner of 0.1.0 was wrong for these kinds of query, so their scripts get other operators.

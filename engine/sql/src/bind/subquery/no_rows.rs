@@ -45,6 +45,15 @@ pub(in crate::bind) struct OnlyRow {
 }
 
 impl NoRows {
+    /// An expression over the outer columns, or `None` for NULL.
+    pub(super) fn value(&self, column: usize) -> Option<Expr> {
+        match &self.values[column] {
+            Empty::Null => None,
+            Empty::Zero => Some(zero()),
+            Empty::Value(value) => Some(value.clone()),
+        }
+    }
+
     pub(in crate::bind) fn is_null(&self, column: usize) -> bool {
         matches!(self.values[column], Empty::Null)
     }

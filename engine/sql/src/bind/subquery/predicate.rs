@@ -157,14 +157,18 @@ impl Binder<'_> {
             false => Correlation::ByKey,
         };
         let mut sub = self.subquery(predicate.query, &outer, predicate.list(), correlation)?;
-        let has_only_row = match (&predicate.comparison, sub.missing_row()) {
-            (None, _) => sub.no_rows.is_some(),
-            // A NULL passes no test, so here it is as good as no row.
-            (Some(_), Some(row)) if !predicate.negated && !row.has_having() && row.is_null(0) => {
-                sub.no_rows = None;
-                false
-            }
-            (Some(_), row) => row.is_some(),
+        if let (Some(comparison), false) = (&predicate.comparison, predicate.negated)
+            && Test::new(self.context, comparison, &outer, &sub)?.rejects_missing_row(
+                self.context,
+                &outer,
+                &sub,
+            )?
+        {
+            sub.no_rows = None;
+        }
+        let has_only_row = match predicate.comparison {
+            Some(_) => sub.missing_row().is_some(),
+            None => sub.no_rows.is_some(),
         };
         if !predicate.is_membership() || has_only_row {
             let ((rel, scope), value) = evaluate(self.context, outer, predicate, sub)?;
@@ -307,6 +311,28 @@ impl Test {
             typed.push(expr);
         }
         Ok((typed, nullable))
+    }
+
+    /// Whether the row of an aggregate over no rows never passes, so that a filter can do without it.
+    fn rejects_missing_row(
+        &self,
+        context: &PlanContext<'_>,
+        outer: &Named,
+        sub: &Sub,
+    ) -> Result<bool> {
+        let Some(row) = sub.missing_row().filter(|row| !row.has_having()) else {
+            return Ok(false);
+        };
+        let Some(first) = row.value(0) else {
+            return Ok(true);
+        };
+        self.typed(context, outer, sub)?;
+        let part = self.parts([first]).remove(0);
+        let (passes, _) = coerce(context, part, &expr_schema(&outer.0.columns)?)?;
+        Ok(matches!(
+            passes,
+            Expr::Literal(ScalarValue::Boolean(Some(false)), _)
+        ))
     }
 
     /// Whether some row passes exactly if the smallest or the largest does. NaN and implicit casts from strings break that order.
