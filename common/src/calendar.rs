@@ -33,6 +33,13 @@ pub fn days(year: i64, month: u32, day: u32) -> i64 {
     era * 146_097 + day_of_era - 719_468
 }
 
+/// Days since 1970-01-01, if the calendar has the date.
+#[inline]
+pub fn checked_days(year: i64, month: u32, day: u32) -> Option<i64> {
+    let exists = (1..=12).contains(&month) && (1..=days_in_month(year, month)).contains(&day);
+    exists.then(|| days(year, month, day))
+}
+
 /// Whether February has 29 days.
 #[inline]
 pub fn is_leap(year: i64) -> bool {

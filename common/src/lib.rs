@@ -10,6 +10,7 @@ pub mod backoff;
 pub mod calendar;
 pub mod clock;
 pub mod config;
+pub mod convert;
 pub mod failure;
 pub mod ids;
 pub mod impact;

@@ -1,4 +1,4 @@
-//! Texts to values, as Java reads them: the numbers, dates and times that Flink's text formats accept. All functions give `None` for what is not one.
+//! Texts to values, as Java reads them: the dates and times that Flink's text formats accept. All functions give `None` for what is not one.
 
 use arrow::datatypes::TimeUnit;
 use weir_common::calendar;
@@ -46,82 +46,6 @@ impl TimestampStandard {
     }
 }
 
-/// `String.trim()`: blanks and control characters at both ends.
-pub(crate) fn java_trim(text: &str) -> &str {
-    text.trim_matches(|character| character <= ' ')
-}
-
-/// `Double.parseDouble` or `Float.parseFloat` of a trimmed text, without hexadecimal ones.
-pub(crate) fn java_float<T: std::str::FromStr>(text: &str) -> Option<T> {
-    let text = java_trim(text);
-    if matches!(text.trim_start_matches(['+', '-']), "NaN" | "Infinity") {
-        return text
-            .strip_prefix('-')
-            .filter(|it| *it == "NaN")
-            .unwrap_or(text)
-            .parse()
-            .ok();
-    }
-    let number = text.strip_suffix(['d', 'D', 'f', 'F']).unwrap_or(text);
-    let is_number = number
-        .bytes()
-        .all(|byte| matches!(byte, b'0'..=b'9' | b'.' | b'e' | b'E' | b'+' | b'-'));
-    if is_number { number.parse().ok() } else { None }
-}
-
-/// A BigDecimal's text, rounded half up to `scale`. `Some(None)`: a number that DECIMAL(precision, scale) can't hold, which is NULL in Flink.
-pub fn decimal(text: &str, precision: u8, scale: i8) -> Option<Option<i128>> {
-    rounded_decimal(text, precision, scale).map(|(value, _)| value)
-}
-
-/// A BigDecimal's text, if DECIMAL(precision, scale) holds it without rounding.
-pub(crate) fn exact_decimal(text: &str, precision: u8, scale: i8) -> Option<i128> {
-    let (value, is_exact) = rounded_decimal(text, precision, scale)?;
-    value.filter(|_| is_exact)
-}
-
-/// The result of [`decimal`], and whether only zeros were rounded away.
-fn rounded_decimal(text: &str, precision: u8, scale: i8) -> Option<(Option<i128>, bool)> {
-    let (mantissa, exponent) = match text.find(['e', 'E']) {
-        Some(at) => (&text[..at], text[at + 1..].parse::<i32>().ok()?),
-        None => (text, 0),
-    };
-    let (negative, unsigned) = match mantissa.as_bytes().first()? {
-        b'-' => (true, &mantissa[1..]),
-        b'+' => (false, &mantissa[1..]),
-        _ => (false, mantissa),
-    };
-    let (whole, fraction) = unsigned.split_once('.').unwrap_or((unsigned, ""));
-    let is_digits = |part: &str| part.bytes().all(|byte| byte.is_ascii_digit());
-    if whole.len() + fraction.len() == 0 || !is_digits(whole) || !is_digits(fraction) {
-        return None;
-    }
-    let digits = whole.bytes().chain(fraction.bytes());
-    let zeros = digits.clone().take_while(|digit| *digit == b'0').count();
-    let length = whole.len() + fraction.len() - zeros;
-    let mut significant = digits.skip(zeros).map(|digit| digit - b'0');
-    // The value is `significant` * 10^(exponent - fraction.len()); wanted is a multiple of 10^-scale.
-    let shift = i64::from(exponent) - fraction.len() as i64 + i64::from(scale);
-    let kept = length as i64 + shift;
-    if length == 0 || kept < 0 {
-        return Some((Some(0), length == 0));
-    }
-    if kept > i64::from(precision) {
-        return Some((None, false));
-    }
-    let mut value: i128 = 0;
-    for _ in 0..kept {
-        value = value * 10 + i128::from(significant.next().unwrap_or(0));
-    }
-    let next = significant.next().unwrap_or(0);
-    value += i128::from(next >= 5);
-    let limit = 10i128.checked_pow(u32::from(precision));
-    let fits = value < limit.unwrap_or(i128::MAX);
-    let is_exact = next == 0 && significant.all(|digit| digit == 0);
-    let value = if negative { -value } else { value };
-    Some((fits.then_some(value), is_exact))
-}
-
 fn two_digits(bytes: &[u8], at: usize) -> Option<u32> {
     let (tens, ones) = (
         bytes.get(at)?.wrapping_sub(b'0'),
@@ -140,9 +64,8 @@ fn number(bytes: &[u8]) -> Option<i64> {
     })
 }
 
-/// ISO_LOCAL_DATE at the beginning of `bytes`: days, and how many bytes it took. `clamp`: a day up to 31 that the month doesn't have is its last,
-/// as Java's SMART resolving has it.
-fn date_prefix(bytes: &[u8], clamp: bool) -> Option<(i64, usize)> {
+/// ISO_LOCAL_DATE at the beginning of `bytes`: days, and how many bytes it took.
+fn date_prefix(bytes: &[u8]) -> Option<(i64, usize)> {
     let signed = matches!(bytes.first(), Some(b'+' | b'-'));
     let start = usize::from(signed);
     let digits = bytes[start..]
@@ -165,14 +88,8 @@ fn date_prefix(bytes: &[u8], clamp: bool) -> Option<(i64, usize)> {
     let month = two_digits(bytes, end + 1)?;
     let day = two_digits(bytes, end + 4)?;
     let dashes = bytes.get(end) == Some(&b'-') && bytes.get(end + 3) == Some(&b'-');
-    if !dashes || !(1..=12).contains(&month) || !(1..=31).contains(&day) {
-        return None;
-    }
-    let last = calendar::days_in_month(year, month);
-    if day > last && !clamp {
-        return None;
-    }
-    Some((calendar::days(year, month, day.min(last)), end + 6))
+    let days = calendar::checked_days(year, month, day).filter(|_| dashes)?;
+    Some((days, end + 6))
 }
 
 /// `HH:mm:ss[.f{0,9}]` up to the end: seconds of the day and nanoseconds. `short`: the seconds may be missing, as in ISO_LOCAL_TIME.
@@ -215,21 +132,30 @@ fn is_end_of_day(bytes: &[u8], short: bool) -> bool {
 
 /// ISO_LOCAL_DATE: days since 1970.
 pub fn date(text: &str) -> Option<i32> {
-    let (days, length) = date_prefix(text.as_bytes(), false)?;
+    let (days, length) = date_prefix(text.as_bytes())?;
     i32::try_from(days).ok().filter(|_| length == text.len())
 }
 
-/// java.sql.Date.valueOf: month and day may have one digit, and the 30th of February is in March.
+/// Like [`date`], but month and day may have one digit.
 pub(crate) fn lenient_date(text: &str) -> Option<i32> {
+    let (year, month, day) = date_fields(text)?;
+    i32::try_from(calendar::checked_days(year, month, day)?).ok()
+}
+
+/// Whether the text starts with a date such as February 30.
+pub(crate) fn has_impossible_date(text: &str) -> bool {
+    let fields = text.split([' ', 'T']).next().and_then(date_fields);
+    fields.is_some_and(|(year, month, day)| calendar::checked_days(year, month, day).is_none())
+}
+
+fn date_fields(text: &str) -> Option<(i64, u32, u32)> {
     let mut parts = text.splitn(3, '-');
     let (year, month, day) = (parts.next()?, parts.next()?, parts.next()?);
     if year.len() != 4 || month.len() > 2 || day.len() > 2 {
         return None;
     }
-    let year = number(year.as_bytes())?;
-    let month = number(month.as_bytes()).filter(|month| (1..=12).contains(month))?;
-    let day = number(day.as_bytes()).filter(|day| (1..=31).contains(day))?;
-    i32::try_from(calendar::days(year, month as u32, day as u32)).ok()
+    let [year, month, day] = [year, month, day].map(|field| number(field.as_bytes()));
+    Some((year?, month? as u32, day? as u32))
 }
 
 /// Milliseconds of the day; what is finer is cut off.
@@ -270,7 +196,7 @@ pub fn timestamp(
         (false, _) => (bytes, 0),
     };
     let smart = !iso || zoned;
-    let (days, length) = date_prefix(bytes, smart)?;
+    let (days, length) = date_prefix(bytes)?;
     match bytes.get(length)? {
         b' ' if !iso => {}
         b'T' | b't' if iso => {}
@@ -314,7 +240,7 @@ mod tests {
             ("1970-01-01 00:00:01.5", Sql, false, Some(1500)),
             ("1970-01-01 00:00:01", Sql, false, Some(1000)),
             ("1969-12-31 23:59:59.999999", Sql, false, Some(-1)),
-            ("2021-02-30 00:00:00", Sql, false, Some(1_614_470_400_000)),
+            ("2021-02-30 00:00:00", Sql, false, None),
             ("2021-02-30T00:00:00", Iso8601, false, None),
             ("1970-01-01T00:00:01.123456789", Iso8601, false, Some(1123)),
             ("1970-01-01T00:01", Iso8601, false, Some(60_000)),
@@ -363,56 +289,11 @@ mod tests {
             assert_eq!(date(bad), None, "{bad}");
         }
         assert_eq!(lenient_date("2000-2-9"), date("2000-02-09"));
-        assert_eq!(lenient_date("2001-02-30"), date("2001-03-02"));
+        assert_eq!(lenient_date("2001-02-30"), None);
         assert_eq!(lenient_date("2001-13-01"), None);
         assert_eq!(time_ms("23:59:59.9999", false), Some(86_399_999));
         assert_eq!(time_ms("23:59", true), Some(86_340_000));
         assert_eq!(time_ms("23:59", false), None);
         assert_eq!(time_ms("9:00:00", false), None);
-    }
-
-    #[test]
-    fn decimals_round_half_up_and_overflow_to_null() {
-        let cases = [
-            ("12.345", 5, 2, Some(Some(1235))),
-            ("-12.345", 5, 2, Some(Some(-1235))),
-            ("12.3449", 5, 2, Some(Some(1234))),
-            ("1E+2", 5, 2, Some(Some(10_000))),
-            ("1e-9", 5, 2, Some(Some(0))),
-            ("0.005", 5, 2, Some(Some(1))),
-            ("999.995", 5, 2, Some(None)),
-            ("1000", 5, 2, Some(None)),
-            ("000001.5", 2, 1, Some(Some(15))),
-            ("0e999999999", 5, 2, Some(Some(0))),
-            (
-                "99999999999999999999999999999999999999",
-                38,
-                0,
-                Some(Some(10i128.pow(38) - 1)),
-            ),
-            (".5", 2, 1, Some(Some(5))),
-            ("", 5, 2, None),
-            ("-", 5, 2, None),
-            ("1,5", 5, 2, None),
-            ("1.2.3", 5, 2, None),
-        ];
-        for (text, precision, scale, expected) in cases {
-            assert_eq!(decimal(text, precision, scale), expected, "{text}");
-        }
-    }
-
-    #[test]
-    fn doubles_are_javas() {
-        assert_eq!(java_float::<f64>(" 1.5f "), Some(1.5));
-        assert_eq!(java_float::<f64>("-Infinity"), Some(f64::NEG_INFINITY));
-        assert!(java_float::<f64>("NaN").is_some_and(f64::is_nan));
-        assert_eq!(java_float::<f64>("nan"), None);
-        assert_eq!(java_float::<f64>("inf"), None);
-        assert_eq!(java_float::<f64>(""), None);
-        // Rounding to a double first would give the next float.
-        assert_eq!(
-            java_float("1.00000017881393432617187499"),
-            Some(1.000_000_1_f32)
-        );
     }
 }

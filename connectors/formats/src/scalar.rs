@@ -1,15 +1,18 @@
-//! A scalar of a record into a column: the conversions that Flink's JSON and CSV formats have in common.
+//! A scalar of a record into a column, for JSON, CSV and JDBC. The rules for numbers and Booleans are those of [`convert`].
 
 mod loss;
+#[cfg(test)]
+mod tests;
 
 use arrow::datatypes::TimeUnit;
 use base64::Engine as _;
 use base64::engine::general_purpose::{GeneralPurpose, PAD};
+use weir_common::convert::{self, Misfit, Rounding, trim};
 
-pub use self::loss::fits_double;
-pub(crate) use self::loss::loss_of;
+pub(crate) use self::loss::is_finer;
+pub use self::loss::{Tolerance, fits_double};
 use super::column::{Column, Values};
-use super::parse::{self, TimestampStandard, java_trim};
+use super::parse::{self, TimestampStandard};
 
 /// A scalar as it stands in a record.
 #[derive(Debug, Clone, Copy)]
@@ -32,29 +35,6 @@ impl<'a> Scalar<'a> {
             Self::Boolean(false) => "false",
         }
     }
-
-    /// As Java's narrowing of a double: cut off towards zero, out of range is an error.
-    fn whole(self) -> Option<i64> {
-        match self {
-            Self::Float(text) => {
-                let value: f64 = text.parse().ok()?;
-                (value >= i64::MIN as f64 && value < -(i64::MIN as f64)).then_some(value as i64)
-            }
-            Self::Integer(text) => text.parse().ok(),
-            other => java_trim(other.text()).parse().ok(),
-        }
-    }
-
-    fn float<T: std::str::FromStr>(self) -> Option<T> {
-        match self {
-            Self::Integer(text) | Self::Float(text) => text.parse().ok(),
-            other => parse::java_float(other.text()),
-        }
-    }
-
-    fn small<T: std::str::FromStr>(self) -> Option<T> {
-        java_trim(self.text()).parse().ok()
-    }
 }
 
 /// The choices of a format.
@@ -63,17 +43,59 @@ pub struct ScalarRules {
     pub timestamps: TimestampStandard,
     /// java.sql.Date and LocalTime instead of the strict ISO forms, and blanks around dates and times (CSV).
     pub lenient_dates: bool,
-    /// A value that the conversion would change is a mismatch.
-    pub lossless: bool,
+    pub tolerance: Tolerance,
 }
 
-/// The scalar is not of the column's type.
+/// Why a scalar does not fit its column.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Mismatch;
+pub enum Mismatch {
+    /// It is of another type.
+    Invalid,
+    OutOfRange,
+    /// An integer column would lose it.
+    Fraction,
+    ImpossibleDate,
+    /// Only [`Tolerance::Nothing`] refuses this and the following.
+    Digits,
+    Prefix,
+    Seconds,
+    Time,
+}
 
-fn push<T>(values: &mut Vec<T>, value: Option<T>) -> Result<(), Mismatch> {
-    values.push(value.ok_or(Mismatch)?);
-    Ok(())
+impl Mismatch {
+    /// The cause and the remedy, if the value is at least of the right kind.
+    pub fn advice(self) -> Option<&'static str> {
+        Some(match self {
+            Self::Invalid => return None,
+            Self::OutOfRange => "it is out of range, so declare the column with a larger type",
+            Self::Fraction => {
+                "its fraction would be lost, so declare the column as DOUBLE or DECIMAL, or set \
+                 the option 'lossless' to 'false' to drop it"
+            }
+            Self::ImpossibleDate => {
+                "the calendar has no such day; to keep the text, declare the column as STRING"
+            }
+            Self::Digits => {
+                "digits would be lost, so declare the column as a DECIMAL that holds them, or as \
+                 STRING"
+            }
+            Self::Prefix => {
+                "a leading zero or plus sign would be lost, so declare the column as STRING"
+            }
+            Self::Seconds => "fractional seconds would be lost, so raise the column's precision",
+            Self::Time => "TIME holds only milliseconds, so declare the column as STRING",
+        })
+    }
+}
+
+impl From<Misfit> for Mismatch {
+    fn from(misfit: Misfit) -> Self {
+        match misfit {
+            Misfit::Invalid => Self::Invalid,
+            Misfit::OutOfRange => Self::OutOfRange,
+            Misfit::Inexact => Self::Fraction,
+        }
+    }
 }
 
 /// Appends the scalar; after an error the column is as before.
@@ -82,65 +104,79 @@ pub fn append(column: &mut Column, scalar: Scalar<'_>, rules: ScalarRules) -> Re
     // The commonest cases need no call.
     match (&mut column.values, scalar) {
         (Values::Text(texts), Scalar::Text(text)) => texts.push(text.as_bytes()),
-        (Values::Int64(values), Scalar::Integer(text)) => push(values, text.parse().ok())?,
-        _ => return convert(column, scalar, rules),
+        (Values::Int64(values), Scalar::Integer(text)) if let Ok(value) = text.parse() => {
+            values.push(value)
+        }
+        _ => return append_converted(column, scalar, rules),
     }
     column.set_valid();
     Ok(())
 }
 
-fn convert(column: &mut Column, scalar: Scalar<'_>, rules: ScalarRules) -> Result<(), Mismatch> {
-    if loss_of(column, scalar, rules).is_some() {
-        return Err(Mismatch);
+fn append_converted(
+    column: &mut Column,
+    scalar: Scalar<'_>,
+    rules: ScalarRules,
+) -> Result<(), Mismatch> {
+    let text = scalar.text();
+    if rules.tolerance == Tolerance::Nothing
+        && let Some(loss) = loss::find(&column.values, text, rules)
+    {
+        return Err(loss);
     }
-    match &mut column.values {
-        Values::Text(texts) => texts.push(scalar.text().as_bytes()),
-        Values::Int64(values) | Values::DayTime(values) => push(values, scalar.whole())?,
-        Values::Int32(values) | Values::YearMonth(values) => {
-            let value = scalar.whole().and_then(|value| i32::try_from(value).ok());
-            push(values, value)?;
+    let to_integer = rules.tolerance.integer_rounding();
+    let time = || {
+        if rules.lenient_dates {
+            trim(text)
+        } else {
+            text
         }
-        Values::Float64(values) => push(values, scalar.float())?,
-        Values::Float32(values) => push(values, scalar.float())?,
+    };
+    let unreadable = || {
+        if parse::has_impossible_date(time()) {
+            Mismatch::ImpossibleDate
+        } else {
+            Mismatch::Invalid
+        }
+    };
+    match &mut column.values {
+        Values::Text(texts) => texts.push(text.as_bytes()),
+        Values::Int8(values) => values.push(convert::integer(text, to_integer)?),
+        Values::Int16(values) => values.push(convert::integer(text, to_integer)?),
+        Values::Int32(values) | Values::YearMonth(values) => {
+            values.push(convert::integer(text, to_integer)?)
+        }
+        Values::Int64(values) | Values::DayTime(values) => {
+            values.push(convert::integer(text, to_integer)?)
+        }
+        Values::Float32(values) => values.push(convert::float(text)?),
+        Values::Float64(values) => values.push(convert::float(text)?),
+        Values::Decimal(values, precision, scale) => {
+            values.push(convert::decimal(
+                text,
+                *precision,
+                *scale,
+                Rounding::HalfUp,
+            )?);
+        }
         Values::Boolean(values) => values.push(match scalar {
             Scalar::Boolean(value) => value,
-            other => match java_trim(other.text()) {
-                text if text.eq_ignore_ascii_case("true") => true,
-                text if text.eq_ignore_ascii_case("false") || !rules.lossless => false,
-                _ => return Err(Mismatch),
-            },
+            _ => convert::boolean(text)?,
         }),
         Values::Timestamp(values, unit, zoned) => {
-            let text = match rules.lenient_dates {
-                true => java_trim(scalar.text()),
-                false => scalar.text(),
-            };
-            let value = parse::timestamp(text, rules.timestamps, *zoned, *unit);
-            push(values, value)?;
+            let value = parse::timestamp(time(), rules.timestamps, *zoned, *unit);
+            values.push(value.ok_or_else(unreadable)?);
         }
-        Values::Decimal(values, precision, scale) => {
-            match parse::decimal(java_trim(scalar.text()), *precision, *scale).ok_or(Mismatch)? {
-                Some(value) => values.push(value),
-                None if column.is_nullable() => {
-                    column.append_null();
-                    return Ok(());
-                }
-                None => return Err(Mismatch),
-            }
-        }
-        Values::Int8(values) => push(values, scalar.small())?,
-        Values::Int16(values) => push(values, scalar.small())?,
         Values::Date(values) if rules.lenient_dates => {
-            push(values, parse::lenient_date(java_trim(scalar.text())))?;
+            values.push(parse::lenient_date(time()).ok_or_else(unreadable)?);
         }
-        Values::Date(values) => push(values, parse::date(scalar.text()))?,
-        Values::Time(values) if rules.lenient_dates => {
-            push(values, parse::time_ms(java_trim(scalar.text()), true))?;
+        Values::Date(values) => values.push(parse::date(text).ok_or_else(unreadable)?),
+        Values::Time(values) => {
+            values.push(parse::time_ms(time(), rules.lenient_dates).ok_or(Mismatch::Invalid)?);
         }
-        Values::Time(values) => push(values, parse::time_ms(scalar.text(), false))?,
         Values::Binary(bytes) => {
             let Scalar::Text(text) = scalar else {
-                return Err(Mismatch);
+                return Err(Mismatch::Invalid);
             };
             bytes.push_with(|out| base64(text.as_bytes(), out))?;
         }
@@ -148,7 +184,7 @@ fn convert(column: &mut Column, scalar: Scalar<'_>, rules: ScalarRules) -> Resul
             column.append_null();
             return Ok(());
         }
-        Values::List(..) | Values::Map(..) | Values::Row(_) => return Err(Mismatch),
+        Values::List(..) | Values::Map(..) | Values::Row(_) => return Err(Mismatch::Invalid),
     }
     column.set_valid();
     Ok(())
@@ -166,8 +202,10 @@ fn base64(mut text: &[u8], out: &mut Vec<u8>) -> Result<(), Mismatch> {
     }
     out.truncate(start);
     while let Some(at) = text.iter().position(|byte| *byte > b' ') {
-        let (group, rest) = text[at..].split_at_checked(4).ok_or(Mismatch)?;
-        ENGINE.decode_vec(group, out).map_err(|_| Mismatch)?;
+        let (group, rest) = text[at..].split_at_checked(4).ok_or(Mismatch::Invalid)?;
+        ENGINE
+            .decode_vec(group, out)
+            .map_err(|_| Mismatch::Invalid)?;
         text = rest;
     }
     Ok(())
@@ -183,17 +221,14 @@ pub(crate) enum OtherTimestamp {
 }
 
 impl OtherTimestamp {
-    /// `None` if the column or the text is not a timestamp, or if only `lossless` refuses it.
+    /// `None` if the column or the text is not a timestamp.
     pub fn of(column: &Column, text: &str, rules: ScalarRules) -> Option<Self> {
         use TimestampStandard::{Iso8601, Sql};
         let Values::Timestamp(_, _, zoned) = column.values else {
             return None;
         };
-        if loss_of(column, Scalar::Text(text), rules).is_some() {
-            return None;
-        }
         let text = if rules.lenient_dates {
-            java_trim(text)
+            trim(text)
         } else {
             text
         };

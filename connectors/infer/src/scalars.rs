@@ -55,7 +55,6 @@ impl Temporal {
         if parse::time_ms(text, false).is_some() {
             return (fraction_digits(text) <= 3).then_some(Self::Time);
         }
-        // The decoders would move February 30 to another day.
         parse::date(text.get(..10)?)?;
         let standard = match text.as_bytes().get(10) {
             None => return Some(Self::Date),

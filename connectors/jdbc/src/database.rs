@@ -142,6 +142,11 @@ impl Database {
         let mut database = Self::connect(&options.server).await?;
         let known = within(WRITE_TIMEOUT, database.describe(&options.table)).await?;
         let mut table = Table::find(options.server.dialect, known, schema, keys)?;
+        if let Some(parameter) = &options.server.unknown_zone {
+            tracing::warn!(
+                "connector 'jdbc': '{parameter}' in 'url' is not a known time zone; times are in UTC"
+            );
+        }
         if let Some(zone) = options.server.zone {
             table.set_zones(options.job_zone, zone);
         }

@@ -52,7 +52,7 @@ pub(crate) fn describe_source(
     options: OptionReader<'_>,
     schema: &Schema,
 ) -> Result<SourceDescription> {
-    JdbcOptions::read(options)?;
+    JdbcOptions::plan(options)?;
     check_metadata("jdbc", schema, &[])?;
     table::check_types(schema)?;
     Ok(SourceDescription {
@@ -68,7 +68,7 @@ pub(crate) fn describe_sink(
     schema: &Schema,
     primary_key: &[u32],
 ) -> Result<SinkDescription> {
-    if table::is_subquery(&JdbcOptions::read(options)?.table) {
+    if table::is_subquery(&JdbcOptions::plan(options)?.table) {
         return Err(Error::Config(
             "connector 'jdbc': cannot write to a subquery; set 'table-name' to a table".to_owned(),
         ));

@@ -61,7 +61,7 @@ impl Asked {
         let mut columns = vec![numbers.iter().map(|number| Some(number.as_str())).collect()];
         columns.extend(texts.fold(&[]).0);
         let (mut database, table) = self.connection().await?;
-        let mut rows = Rows::new(&self.schema, &self.options.table)?;
+        let mut rows = Rows::new(&self.schema, &self.options.table, self.options.tolerance)?;
         let mut found = Vec::new();
         let mut each = |cells: &[Cell<'_>]| {
             let number = cells.first().copied().flatten();

@@ -15,6 +15,7 @@ pub(crate) const OPTION_CLASSES: &[OptionClass] = &[
             "scan.partition.upper-bound",
         ],
     ),
+    OptionClass::read(Rule::Tolerance, &["lossless"]),
     OptionClass::operational(&[
         "connection.max-retry-timeout",
         "driver",

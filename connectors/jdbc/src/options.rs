@@ -7,6 +7,7 @@ use std::time::Duration;
 use weir_common::config::Secret;
 use weir_common::settings::TIME_ZONE;
 use weir_connectors_api::{CacheKind, LookupOptions, OptionReader, PartialCache};
+use weir_connectors_formats::scalar::Tolerance;
 use weir_dataflow::{Error, Result};
 use weir_expr::Zone;
 
@@ -28,6 +29,7 @@ pub(super) struct JdbcOptions {
     pub table: String,
     /// 'table.local-time-zone', which stands for the zone of Flink's JVM.
     pub job_zone: Zone,
+    pub tolerance: Tolerance,
     pub partitions: Option<Partitions>,
     /// Rows that wait for a statement at most.
     pub flush_rows: usize,
@@ -70,6 +72,18 @@ impl JdbcOptions {
         }
     }
 
+    /// Like [`Self::read`], but also refuses what only the stored plans of earlier releases may have.
+    pub(super) fn plan(options: OptionReader<'_>) -> Result<Self> {
+        let read = Self::read(options)?;
+        match &read.server.unknown_zone {
+            Some(parameter) => Err(Error::Config(format!(
+                "connector 'jdbc': '{parameter}' in 'url' is not a known time zone; use a name \
+                 such as Europe/Berlin, an offset such as GMT+8, LOCAL or SERVER"
+            ))),
+            None => Ok(read),
+        }
+    }
+
     pub(super) fn read(options: OptionReader<'_>) -> Result<Self> {
         let mut server = Server::read(&options)?;
         if let Some(user) = options.text("username") {
@@ -84,6 +98,7 @@ impl JdbcOptions {
             server,
             job_zone: Zone::Utc,
             table: options.required("table-name")?.to_owned(),
+            tolerance: Tolerance::read(&options, "")?,
             partitions: partitions(&options)?,
             // 0 stands for no limit, in both.
             flush_rows: match options.integer("sink.buffer-flush.max-rows", 0..=i64::MAX)? {
@@ -171,6 +186,20 @@ mod tests {
     fn read(pairs: &[(&str, &str)]) -> Result<JdbcOptions> {
         let options = options(pairs);
         JdbcOptions::read(OptionReader::new("jdbc", &options))
+    }
+
+    #[test]
+    fn only_a_stored_plan_can_have_an_unknown_zone() {
+        let url = "jdbc:mysql://db/x?serverTimezone=Europe/Berln";
+        let given = options(&[("url", url), ("table-name", "t")]);
+        let error = JdbcOptions::plan(OptionReader::new("jdbc", &given))
+            .err()
+            .unwrap();
+        assert!(
+            error.to_string().contains("'serverTimezone=Europe/Berln'"),
+            "{error}"
+        );
+        assert!(JdbcOptions::read(OptionReader::new("jdbc", &given)).is_ok());
     }
 
     #[test]

@@ -5,18 +5,11 @@ use std::sync::Arc;
 use arrow::array::{RecordBatch, RecordBatchOptions};
 use arrow::datatypes::SchemaRef;
 use weir_connectors_formats::column::{Column, Values};
-use weir_connectors_formats::parse::TimestampStandard;
-use weir_connectors_formats::scalar::{self, Scalar, ScalarRules};
+use weir_connectors_formats::scalar::{self, Scalar, ScalarRules, Tolerance};
 use weir_dataflow::Result;
 
 use super::changes::Cell;
 use super::database::{Failure, Outcome};
-
-const RULES: ScalarRules = ScalarRules {
-    timestamps: TimestampStandard::Sql,
-    lossless: false,
-    lenient_dates: false,
-};
 
 /// MySQL can have this in a column of times, for none.
 const NO_DATE: &str = "0000-00-00";
@@ -26,17 +19,22 @@ pub(super) struct Rows {
     schema: SchemaRef,
     /// For errors.
     table: String,
+    rules: ScalarRules,
     columns: Vec<Column>,
     len: usize,
 }
 
 impl Rows {
-    pub(super) fn new(schema: &SchemaRef, table: &str) -> Result<Self> {
+    pub(super) fn new(schema: &SchemaRef, table: &str, tolerance: Tolerance) -> Result<Self> {
         let columns = schema.fields().iter().map(Column::new);
         Ok(Self {
             columns: columns.collect::<Result<_>>()?,
             schema: Arc::clone(schema),
             table: table.to_owned(),
+            rules: ScalarRules {
+                tolerance,
+                ..ScalarRules::default()
+            },
             len: 0,
         })
     }
@@ -56,9 +54,12 @@ impl Rows {
                 None if column.is_nullable() => column.append_null(),
                 None => return Err(bad(column, "is NULL but is declared NOT NULL")),
                 Some(text) => {
-                    if scalar::append(column, Scalar::Text(text), RULES).is_err() {
-                        let reason =
-                            format!("has a value that is not a valid {}", column.type_name());
+                    if let Err(cause) = scalar::append(column, Scalar::Text(text), self.rules) {
+                        let advice = cause.advice().unwrap_or("change the column's type");
+                        let reason = format!(
+                            "has a value that is not a valid {}; {advice}",
+                            column.type_name()
+                        );
                         return Err(bad(column, &reason));
                     }
                 }
@@ -85,9 +86,46 @@ impl Rows {
 mod tests {
     use arrow::array::Array;
     use arrow::datatypes::{DataType, TimeUnit};
-    use weir_dataflow::testing::schema;
+    use weir_dataflow::testing::{format_rows, schema};
+    use weir_dataflow::{Batch, Error};
 
     use super::*;
+
+    #[test]
+    fn a_value_is_read_right_or_refused() {
+        use Tolerance::{Fractions, Nothing, Rounding};
+        let money = DataType::Decimal128(5, 2);
+        for (data_type, tolerance, text, expected) in [
+            (DataType::Boolean, Rounding, "1", Ok("+I true")),
+            (
+                DataType::Boolean,
+                Fractions,
+                "2",
+                Err("not a valid BOOLEAN"),
+            ),
+            (DataType::Int32, Rounding, "19.00", Ok("+I 19")),
+            (DataType::Int32, Rounding, "19.99", Err("'lossless'")),
+            (DataType::Int32, Fractions, "19.99", Ok("+I 19")),
+            (money.clone(), Rounding, "19.999", Ok("+I 20.00")),
+            (
+                money.clone(),
+                Nothing,
+                "19.999",
+                Err("digits would be lost"),
+            ),
+            (money, Fractions, "123456.78", Err("out of range")),
+        ] {
+            let mut rows = Rows::new(&schema(&[("a", data_type)]), "t", tolerance).unwrap();
+            let read = rows.append(&[Some(text)]).map_err(Error::from);
+            match expected {
+                Ok(row) => {
+                    let batch = Batch::inserts(rows.take().unwrap());
+                    assert_eq!(format_rows(&batch).unwrap(), [row]);
+                }
+                Err(cause) => assert!(read.unwrap_err().to_string().contains(cause), "{text}"),
+            }
+        }
+    }
 
     #[test]
     fn a_date_that_is_none_is_null() {
@@ -96,7 +134,7 @@ mod tests {
             ("b", DataType::Timestamp(TimeUnit::Millisecond, None)),
             ("c", DataType::Utf8),
         ]);
-        let mut rows = Rows::new(&schema, "t").unwrap();
+        let mut rows = Rows::new(&schema, "t", Tolerance::default()).unwrap();
         let cells = ["0000-00-00", "0000-00-00 00:00:00", "0000-00-00"];
         rows.append(&cells.map(Some)).unwrap();
         let read = rows.take().unwrap();

@@ -60,6 +60,8 @@ pub(super) struct Server {
     pub tls: Tls,
     /// Only for MySQL. Without one, all times are in UTC.
     pub zone: Option<ConnectionZone>,
+    /// The URL parameter, if it names no zone.
+    pub unknown_zone: Option<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -128,6 +130,7 @@ impl Server {
             password: None,
             tls: Tls::default(),
             zone: None,
+            unknown_zone: None,
         };
         let mut tls = TlsParameters::default();
         for (key, value) in url.query_pairs() {
@@ -165,12 +168,7 @@ impl Server {
             }
             (Dialect::MySql, "connectionTimeZone" | "serverTimezone", zone) => {
                 self.zone = ConnectionZone::parse(zone);
-                // Earlier releases accepted any value.
-                if self.zone.is_none() {
-                    tracing::warn!(
-                        "connector 'jdbc': '{key}={zone}' in 'url' is not a known time zone; times are in UTC"
-                    );
-                }
+                self.unknown_zone = self.zone.is_none().then(|| format!("{key}={zone}"));
             }
             (Dialect::MySql, "zeroDateTimeBehavior", "convertToNull" | "CONVERT_TO_NULL") => {}
             _ => return IGNORED.contains(&key),

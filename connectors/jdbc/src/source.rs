@@ -75,7 +75,8 @@ impl Work {
         for (part, range) in ranges.into_iter().enumerate() {
             let goes_on = parts.offer_in(order, part as u32, total, |out| {
                 let sql = table.read(&self.order, out.order(), range)?;
-                let mut rows = Rows::new(&self.schema, &self.options.table)?;
+                let mut rows =
+                    Rows::new(&self.schema, &self.options.table, self.options.tolerance)?;
                 let mut each = |cells: &[Cell<'_>]| {
                     rows.append(cells)?;
                     match rows.len() {

@@ -374,6 +374,12 @@ impl Column {
         .to_owned()
     }
 
+    fn holds_words(&self) -> bool {
+        ["char", "text", "enum"]
+            .iter()
+            .any(|name| self.database_type.contains(name))
+    }
+
     /// The value as a text.
     fn text(&self, dialect: Dialect) -> String {
         let name = &self.name;
@@ -396,7 +402,8 @@ impl Column {
             (Dialect::MySql, Kind::Year) => {
                 format!("CONCAT(IF({name} + 0 = 0, 2000, {name} + 0), '-01-01')")
             }
-            (Dialect::MySql, Kind::Boolean) => {
+            // MySQL would take every word for FALSE.
+            (Dialect::MySql, Kind::Boolean) if !self.holds_words() => {
                 format!("CASE WHEN {name} THEN 'true' WHEN NOT {name} THEN 'false' END")
             }
             (Dialect::PostgreSql, _) => format!("{name}::text"),

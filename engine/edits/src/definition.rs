@@ -412,6 +412,12 @@ fn case_of(case: &Case, operands: &[Definition]) -> Definition {
 }
 
 fn function_call(function: &str, operands: Vec<Definition>) -> Definition {
+    // Snapshots of earlier releases do not tell implicit casts from explicit ones.
+    let function = if weir_expr::cast::is_cast(function) {
+        "__cast"
+    } else {
+        function
+    };
     let plain = || {
         call(
             &function.trim_start_matches('_').to_uppercase(),

@@ -14,6 +14,7 @@ use super::binary::put_long;
 use super::prune::{Step, prune};
 use super::resolve::resolve;
 use super::types::Types;
+use crate::scalar::Tolerance;
 
 /// arrow-avro expects a header that names the schema. It gets one record per batch, which holds the rows in an array.
 const HEADER: [u8; 5] = [0, 0, 0, 0, 1];
@@ -67,9 +68,8 @@ impl AvroDecoder {
         }
     }
 
-    /// See [`Rules::is_lossless`].
-    pub(crate) fn with_lossless(mut self, is_lossless: bool) -> Self {
-        self.rules.is_lossless = is_lossless;
+    pub(crate) fn with_tolerance(mut self, tolerance: Tolerance) -> Self {
+        self.rules.tolerance = tolerance;
         self
     }
 

@@ -21,6 +21,8 @@ pub(crate) use names::spelled_out;
 pub(super) use schema::projected;
 use weir_connectors_api::OptionReader;
 use weir_dataflow::{Error, Result};
+
+use crate::scalar::Tolerance;
 pub(crate) use written::written_type;
 
 use super::{Decoder, Encoder};
@@ -54,7 +56,7 @@ pub(crate) struct AvroOptions {
     /// Of the blocks of a file.
     pub(crate) codec: Option<CompressionCodec>,
     /// For files, whose schema can differ from the table's.
-    pub(crate) is_lossless: bool,
+    pub(crate) tolerance: Tolerance,
 }
 
 impl AvroOptions {
@@ -81,7 +83,7 @@ impl AvroOptions {
         };
         Ok(Self {
             codec,
-            is_lossless: options.boolean(&format!("{prefix}lossless"))? == Some(true),
+            tolerance: Tolerance::read(options, prefix)?,
             mapping: TimestampMapping::read(options, prefix)?,
         })
     }
@@ -90,7 +92,7 @@ impl AvroOptions {
     pub(super) fn plain(mapping: TimestampMapping) -> Self {
         Self {
             codec: None,
-            is_lossless: false,
+            tolerance: Tolerance::default(),
             mapping,
         }
     }

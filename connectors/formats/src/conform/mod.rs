@@ -23,14 +23,15 @@ use weir_dataflow::types::LogicalType;
 pub use self::names::find;
 pub(super) use self::scalar::{per_second, retagged};
 use super::maps::without_duplicate_keys;
+use super::scalar::Tolerance;
 
 /// What the columns are converted for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {
     ReadParquet,
-    /// Avro's schema resolution lets an integer be rounded to a floating-point number.
+    /// Unlike in Parquet, a row can lack all declared fields.
     ReadAvro,
-    /// The target schema is derived from the rows, so fields correspond by position.
+    /// The target schema is derived from the rows, so fields correspond by position. Numbers are not rounded.
     Write,
 }
 
@@ -38,15 +39,25 @@ pub enum Purpose {
 #[derive(Debug, Clone, Copy)]
 pub struct Rules {
     pub purpose: Purpose,
-    /// The option `lossless`: no fraction of a second is cut off, and no integer is rounded.
-    pub is_lossless: bool,
+    pub tolerance: Tolerance,
+}
+
+impl Rules {
+    /// Whether no fraction of a second may be cut off.
+    pub(crate) fn is_lossless(self) -> bool {
+        self.tolerance == Tolerance::Nothing
+    }
+
+    fn rounds_numbers(self) -> bool {
+        !self.is_lossless() && self.purpose != Purpose::Write
+    }
 }
 
 impl From<Purpose> for Rules {
     fn from(purpose: Purpose) -> Self {
         Self {
             purpose,
-            is_lossless: false,
+            tolerance: Tolerance::default(),
         }
     }
 }

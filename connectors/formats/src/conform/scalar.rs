@@ -1,15 +1,19 @@
-//! Conversions between scalar types. Each value is either preserved or an error, except that fractions of a second are cut off at the
-//! target's unit, as in the text formats, unless the rules are lossless.
+//! Conversions between scalar types. As in the text formats, a value loses only what the [`Tolerance`] allows.
 
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray, Decimal128Array, make_array};
+use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, PrimitiveArray, make_array};
 use arrow::compute::{can_cast_types, cast};
-use arrow::datatypes::{DataType, Date32Type, Field, Float64Type, Int64Type, TimeUnit};
+use arrow::datatypes::{
+    ArrowPrimitiveType, DataType, Date32Type, Decimal128Type, Field, Float32Type, Float64Type,
+    Int8Type, Int16Type, Int32Type, Int64Type, TimeUnit,
+};
 use arrow::error::ArrowError;
+use weir_common::convert::{self, Rounding};
 
 use super::{Misfit, Purpose, Rules, name_of, type_name};
 use crate::parse;
+use crate::scalar::{Tolerance, is_finer};
 
 pub(super) enum Failure {
     /// No value of the type converts.
@@ -28,6 +32,12 @@ pub(super) enum Failure {
 impl From<ArrowError> for Failure {
     fn from(error: ArrowError) -> Self {
         Self::Arrow(error)
+    }
+}
+
+impl From<convert::Misfit> for Failure {
+    fn from(_: convert::Misfit) -> Self {
+        Self::Value
     }
 }
 
@@ -58,7 +68,7 @@ type Converted = Result<ArrayRef, Failure>;
 
 pub(super) fn convert(array: &ArrayRef, to: &DataType, rules: Rules) -> Converted {
     let converted = by_types(array, to, rules)?;
-    if rules.is_lossless && has_cut_fractions(array, to)? {
+    if rules.is_lossless() && has_cut_fractions(array, to)? {
         return Err(Failure::Fraction);
     }
     Ok(converted)
@@ -79,13 +89,8 @@ fn has_cut_fractions(array: &ArrayRef, to: &DataType) -> Result<bool, Failure> {
         }
         from if from.is_string() => {
             let texts = cast(array, &Utf8)?;
-            let texts = texts.as_string::<i32>().iter().flatten();
-            let mut fractions = texts.filter_map(|text| Some(text.split_once('.')?.1));
-            Ok(fractions.any(|fraction| {
-                let digits = fraction.bytes().take_while(u8::is_ascii_digit);
-                let mut excess = digits.skip(per_second(*unit).ilog10() as usize);
-                excess.any(|digit| digit != b'0')
-            }))
+            let mut texts = texts.as_string::<i32>().iter().flatten();
+            Ok(texts.any(|text| is_finer(text, *unit)))
         }
         _ => Ok(false),
     }
@@ -98,7 +103,7 @@ fn by_types(array: &ArrayRef, to: &DataType, rules: Rules) -> Converted {
     match (from, to) {
         _ if from == to => Ok(Arc::clone(array)),
         _ if to.is_nested() => Err(Failure::Type),
-        _ if from.is_string() => parsed(&cast(array, &Utf8)?, to),
+        _ if from.is_string() => parsed(&cast(array, &Utf8)?, to, rules),
         (_, Utf8 | Binary | FixedSizeBinary(_)) if from.is_binary() => {
             checked(&cast(array, &Binary)?, to)
         }
@@ -111,14 +116,21 @@ fn by_types(array: &ArrayRef, to: &DataType, rules: Rules) -> Converted {
 
 fn number(array: &ArrayRef, to: &DataType, rules: Rules) -> Converted {
     let from = array.data_type();
-    let may_round = to.is_floating() && rules.purpose == Purpose::ReadAvro && !rules.is_lossless;
+    let cuts = to.is_integer() && rules.tolerance == Tolerance::Fractions;
+    let rounds = (to.is_floating() || to.is_decimal()) && rules.rounds_numbers();
     match to {
-        _ if from.is_integer() && (to.is_integer() || may_round) => checked(array, to),
         // A floating-point number stands for its shortest decimal text: 0.1 is not 0.1000000000000000055.
         DataType::Decimal128(..) if from.is_floating() => {
-            parsed(&cast(array, &DataType::Utf8)?, to)
+            parsed(&cast(array, &DataType::Utf8)?, to, rules)
         }
-        _ if from.is_decimal() && to.is_floating() => decimal_to_float(array, to),
+        _ if from.is_decimal() && to.is_floating() => decimal_to_float(array, to, rules),
+        DataType::Float32 if rounds && *from == DataType::Float64 => {
+            let doubles = array.as_primitive::<Float64Type>();
+            Ok(Arc::new(
+                doubles.try_unary::<_, Float32Type, _>(convert::single)?,
+            ))
+        }
+        _ if cuts || rounds || (from.is_integer() && to.is_integer()) => checked(array, to),
         _ if from.is_floating() && !to.is_floating() => {
             // Turns -0.0 into 0.0, which would not survive the round trip.
             let doubles = cast(array, &DataType::Float64)?;
@@ -130,7 +142,7 @@ fn number(array: &ArrayRef, to: &DataType, rules: Rules) -> Converted {
     }
 }
 
-fn decimal_to_float(array: &ArrayRef, to: &DataType) -> Converted {
+fn decimal_to_float(array: &ArrayRef, to: &DataType, rules: Rules) -> Converted {
     let (DataType::Decimal32(_, scale)
     | DataType::Decimal64(_, scale)
     | DataType::Decimal128(_, scale)
@@ -140,11 +152,14 @@ fn decimal_to_float(array: &ArrayRef, to: &DataType) -> Converted {
     };
     let widest = DataType::Decimal128(38, *scale);
     let texts = cast(array, &DataType::Utf8)?;
-    let floats = checked(&texts, to)?;
-    let back = parsed(&cast(&floats, &DataType::Utf8)?, &widest)?;
-    match *back == *parsed(&texts, &widest)? {
-        true => Ok(floats),
-        false => Err(Failure::Value),
+    let floats = parsed(&texts, to, rules)?;
+    if rules.rounds_numbers()
+        || *parsed(&cast(&floats, &DataType::Utf8)?, &widest, rules)?
+            == *parsed(&texts, &widest, rules)?
+    {
+        Ok(floats)
+    } else {
+        Err(Failure::Value)
     }
 }
 
@@ -183,16 +198,31 @@ fn temporal(array: &ArrayRef, to: &DataType) -> Converted {
     }
 }
 
-fn parsed(array: &ArrayRef, to: &DataType) -> Converted {
+fn parsed(array: &ArrayRef, to: &DataType, rules: Rules) -> Converted {
     let texts = array.as_string::<i32>();
+    let whole = rules.tolerance.integer_rounding();
     match to {
+        DataType::Boolean => {
+            let values = texts
+                .iter()
+                .map(|text| text.map(convert::boolean).transpose());
+            Ok(Arc::new(values.collect::<Result<BooleanArray, _>>()?))
+        }
+        DataType::Int8 => numbers::<Int8Type>(array, to, |text| convert::integer(text, whole)),
+        DataType::Int16 => numbers::<Int16Type>(array, to, |text| convert::integer(text, whole)),
+        DataType::Int32 => numbers::<Int32Type>(array, to, |text| convert::integer(text, whole)),
+        DataType::Int64 => numbers::<Int64Type>(array, to, |text| convert::integer(text, whole)),
+        DataType::Float32 => numbers::<Float32Type>(array, to, convert::float),
+        DataType::Float64 => numbers::<Float64Type>(array, to, convert::float),
         DataType::Decimal128(precision, scale) => {
-            let decimal = |text: &str| {
-                parse::exact_decimal(text.trim(), *precision, *scale).ok_or(Failure::Value)
+            let rounding = if rules.rounds_numbers() {
+                Rounding::HalfUp
+            } else {
+                Rounding::Exact
             };
-            let values = texts.iter().map(|text| text.map(decimal).transpose());
-            let values: Decimal128Array = values.collect::<Result<_, _>>()?;
-            Ok(Arc::new(values.with_data_type(to.clone())))
+            numbers::<Decimal128Type>(array, to, |text| {
+                convert::decimal(text, *precision, *scale, rounding)
+            })
         }
         DataType::Timestamp(unit, _) => {
             let in_utc = checked(array, &DataType::Timestamp(*unit, None))?;
@@ -206,6 +236,19 @@ fn parsed(array: &ArrayRef, to: &DataType) -> Converted {
         DataType::FixedSizeBinary(_) => checked(&cast(array, &DataType::Binary)?, to),
         _ => checked(array, to),
     }
+}
+
+fn numbers<P: ArrowPrimitiveType>(
+    texts: &ArrayRef,
+    to: &DataType,
+    read: impl Fn(&str) -> Result<P::Native, convert::Misfit>,
+) -> Converted {
+    let values = texts
+        .as_string::<i32>()
+        .iter()
+        .map(|text| text.map(&read).transpose());
+    let values: PrimitiveArray<P> = values.collect::<Result<_, _>>()?;
+    Ok(Arc::new(values.with_data_type(to.clone())))
 }
 
 /// Arrow's cast, which must not turn a value into NULL.

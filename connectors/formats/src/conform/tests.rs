@@ -11,6 +11,7 @@ use weir_dataflow::testing::format_rows;
 use weir_dataflow::types::{LogicalField, LogicalType};
 
 use super::{Purpose, Rules, batch, find};
+use crate::scalar::Tolerance;
 
 const STRING: LogicalType = LogicalType::VarChar(u32::MAX);
 
@@ -49,7 +50,7 @@ fn micros(value: i64) -> ArrayRef {
 }
 
 #[test]
-fn conversions_that_lose_nothing_are_made() {
+fn values_are_kept_or_rounded_to_the_declared_precision() {
     use LogicalType::{BigInt, Boolean, Date, Decimal, Double, Float, Int, Time, Timestamp};
     let cases: Vec<(ArrayRef, LogicalType, &str)> = vec![
         (double(2.0), Int, "2"),
@@ -75,6 +76,11 @@ fn conversions_that_lose_nothing_are_made() {
         (decimal(1200, 2), Int, "12"),
         (decimal(1234 * 10_i128.pow(16), 18), Double, "12.34"),
         (text("12"), Int, "12"),
+        (text("19.0"), Int, "19"),
+        (text("Y"), Boolean, "true"),
+        (double(1.9), Float, "1.9"),
+        (double(19.999), Decimal(5, 2), "20.00"),
+        (decimal(-1235, 2), Decimal(12, 1), "-12.4"),
         (text("1.50"), Decimal(2, 1), "1.5"),
         (text("2026-01-02"), Date, "2026-01-02"),
         (
@@ -115,20 +121,18 @@ fn conversions_that_change_a_value_are_errors() {
     let cases: Vec<(ArrayRef, LogicalType, &str)> = vec![
         (double(1.9), Int, loss),
         (double(f64::NAN), Int, loss),
-        (double(1.9), Float, loss),
         (double(1e300), Float, loss),
-        (double(1.239), Decimal(5, 2), loss),
         (long(1 << 40), Int, loss),
-        (long((1 << 53) + 1), Double, loss),
         (long(2), Boolean, loss),
         (long(1000), Decimal(4, 2), loss),
         (Arc::new(UInt64Array::from(vec![u64::MAX])), BigInt, loss),
-        (decimal(1234, 2), Decimal(12, 1), loss),
         (decimal(1234, 2), Decimal(3, 2), loss),
         (decimal(1234, 2), Int, loss),
-        (decimal(10_i128.pow(20) + 1, 2), Double, loss),
         (text("1.9"), Int, loss),
-        (text("1.239"), Decimal(5, 2), loss),
+        (text("1e999"), Double, loss),
+        (text("2026-02-30"), Date, loss),
+        (double(999.999), Decimal(5, 2), loss),
+        (decimal(999_999, 3), Decimal(5, 2), loss),
         (text("2026-01-02 03:04:05"), Date, loss),
         (Arc::new(BinaryArray::from_vec(vec![b"\xff"])), STRING, loss),
         (micros(1), Date, loss),
@@ -191,7 +195,7 @@ fn lossless_rules_refuse_only_values_that_would_change() {
     let time = |value| -> ArrayRef { Arc::new(Time64MicrosecondArray::from(vec![value])) };
     let rules = Rules {
         purpose: Purpose::ReadAvro,
-        is_lossless: true,
+        tolerance: Tolerance::Nothing,
     };
     for (kept, changed, to) in [
         (micros(-2_000), micros(-1_500), LogicalType::Timestamp(3)),
@@ -202,6 +206,19 @@ fn lossless_rules_refuse_only_values_that_would_change() {
             LogicalType::Timestamp(3),
         ),
         (long(1 << 53), long((1 << 53) + 1), LogicalType::Double),
+        (double(1.5), double(1.9), LogicalType::Float),
+        (double(1.23), double(1.239), LogicalType::Decimal(5, 2)),
+        (text("1.230"), text("1.239"), LogicalType::Decimal(5, 2)),
+        (
+            decimal(1230, 2),
+            decimal(1234, 2),
+            LogicalType::Decimal(12, 1),
+        ),
+        (
+            decimal(1, 2),
+            decimal(10_i128.pow(20) + 1, 2),
+            LogicalType::Double,
+        ),
     ] {
         let schema = Arc::new(Schema::new(vec![LogicalField::nullable(to).to_field("a")]));
         let [kept, changed] =
@@ -209,5 +226,31 @@ fn lossless_rules_refuse_only_values_that_would_change() {
         assert!(batch(&kept, &schema, rules).is_ok(), "{kept:?}");
         assert!(batch(&changed, &schema, rules).is_err(), "{changed:?}");
         assert!(batch(&changed, &schema, Purpose::ReadAvro).is_ok());
+    }
+}
+
+#[test]
+fn a_fraction_is_dropped_on_request_but_nothing_wraps() {
+    let rules = Rules {
+        purpose: Purpose::ReadParquet,
+        tolerance: Tolerance::Fractions,
+    };
+    let field = LogicalField::nullable(LogicalType::TinyInt).to_field("a");
+    let read = |column| {
+        let rows = RecordBatch::try_from_iter([("a", column)]).unwrap();
+        let rows = batch(&rows, &Arc::new(Schema::new(vec![field.clone()])), rules).ok()?;
+        format_rows(&Batch::inserts(rows)).unwrap().pop()
+    };
+    for column in [double(-19.99), decimal(-1999, 2), text("-19.99")] {
+        assert_eq!(read(column).as_deref(), Some("+I -19"));
+    }
+    for column in [
+        double(300.5),
+        double(f64::NAN),
+        decimal(3005, 1),
+        long(300),
+        text("300"),
+    ] {
+        assert_eq!(read(column), None);
     }
 }

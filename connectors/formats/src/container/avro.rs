@@ -36,7 +36,7 @@ impl AvroFiles {
         let asked = self.0.schema_of(read).map_err(|error| error.to_string())?;
         let (blocks, written) = Blocks::open(file).map_err(|error| error.to_string())?;
         let mut reader = Reader {
-            decoder: AvroDecoder::new(&written, &asked, read)?.with_lossless(self.0.is_lossless),
+            decoder: AvroDecoder::new(&written, &asked, read)?.with_tolerance(self.0.tolerance),
             blocks,
             block: Vec::new(),
             position: 0,

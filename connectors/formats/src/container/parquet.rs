@@ -17,6 +17,7 @@ use super::parquet_reader::{FlinkZone, Reader, Selection, with_units};
 use super::parquet_writer::ParquetWriter;
 use super::{Rows, row_count, until_error};
 use crate::conform::{self, Purpose, Rules};
+use crate::scalar::Tolerance;
 
 /// A row group is complete when it is that large. Hadoop's default is 128 MB.
 const BLOCK_BYTES: u64 = 32 << 20;
@@ -55,7 +56,7 @@ impl ParquetFiles {
             is_utc: options.boolean(&key("utc-timezone"))?,
             rules: Rules {
                 purpose: Purpose::ReadParquet,
-                is_lossless: options.boolean(&key("lossless"))? == Some(true),
+                tolerance: Tolerance::read(options, prefix)?,
             },
             unit: unit.map(|unit| match unit {
                 "millis" => TimeUnit::Millisecond,

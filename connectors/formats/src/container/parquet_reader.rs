@@ -61,7 +61,7 @@ pub(super) fn with_units(
     read: &SchemaRef,
     rules: Rules,
 ) -> Result<ArrowReaderMetadata, String> {
-    if rules.is_lossless {
+    if rules.is_lossless() {
         int96::in_finest_units(file, metadata, read)
     } else {
         int96::in_column_units(file, metadata, read)

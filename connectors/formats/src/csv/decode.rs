@@ -1,6 +1,7 @@
 //! CSV to columns.
 
 use arrow::datatypes::{FieldRef, SchemaRef, TimeUnit};
+use weir_common::convert::trim;
 use weir_dataflow::{Error, Result};
 
 use super::options::{CsvOptions, check_type};
@@ -9,8 +10,8 @@ use crate::charset::{unicode_text, utf8_text};
 use crate::column::{Column, Values};
 use crate::json::Origins;
 use crate::nulled::NulledFields;
-use crate::parse::{java_trim, out_of_range};
-use crate::scalar::{self, OtherTimestamp, Scalar};
+use crate::parse::out_of_range;
+use crate::scalar::{self, Mismatch, OtherTimestamp, Scalar};
 use crate::{DecodeError, Decoded, Decoder};
 
 /// Why a line cannot be read.
@@ -132,9 +133,7 @@ impl CsvDecoder {
         let expected = self.width;
         let found = match self.fields.get(expected) {
             // A delimiter may stand behind the last field, too.
-            Some(rest) if self.fields.len() == expected + 1 && java_trim(rest).is_empty() => {
-                expected
-            }
+            Some(rest) if self.fields.len() == expected + 1 && trim(rest).is_empty() => expected,
             _ => self.fields.len(),
         };
         if found > expected || (found < expected && !self.options.ignore_parse_errors) {
@@ -212,7 +211,7 @@ fn append(
             appended
         }
         _ => scalar::append(column, Scalar::Text(text), options.scalar_rules())
-            .map_err(|_| mismatch(column, text, options)),
+            .map_err(|cause| mismatch(cause, column, text, options)),
     };
     if matches!(appended, Err(Fault::Malformed(_)))
         && options.ignore_parse_errors
@@ -230,9 +229,10 @@ fn append(
 }
 
 #[cold]
-fn mismatch(column: &Column, text: &str, options: &CsvOptions) -> Fault {
+fn mismatch(cause: Mismatch, column: &Column, text: &str, options: &CsvOptions) -> Fault {
     let (name, of) = (column.name(), column.type_name());
     let hint = match OtherTimestamp::of(column, text, options.scalar_rules()) {
+        _ if cause != Mismatch::Invalid => cause.advice().map(str::to_owned),
         Some(OtherTimestamp::OutOfRange) => {
             let reason = out_of_range(&of, TimeUnit::Nanosecond);
             return Fault::OutOfRange(format!("field '{name}': {reason}"));
@@ -244,9 +244,7 @@ fn mismatch(column: &Column, text: &str, options: &CsvOptions) -> Fault {
             let setting = options.setting("timestamp-format.standard", standard.name());
             Some(format!("set {setting}"))
         }
-        None => {
-            scalar::loss_of(column, Scalar::Text(text), options.scalar_rules()).map(str::to_owned)
-        }
+        None => None,
     };
     let hint = hint.unwrap_or_else(|| options.value_hint(text));
     Fault::Malformed(format!("field '{name}': not a valid {of}; {hint}"))

@@ -5,7 +5,7 @@ use weir_connectors_api::OptionReader;
 use weir_dataflow::{Error, Result};
 
 use crate::parse::TimestampStandard;
-use crate::scalar::ScalarRules;
+use crate::scalar::{ScalarRules, Tolerance};
 
 /// Of reading and writing.
 #[derive(Debug, Clone)]
@@ -25,7 +25,7 @@ pub(crate) struct CsvOptions {
     pub ignore_first_line: bool,
     pub scientific_decimals: bool,
     pub timestamps: TimestampStandard,
-    pub lossless: bool,
+    pub tolerance: Tolerance,
 }
 
 impl CsvOptions {
@@ -62,7 +62,7 @@ impl CsvOptions {
             escape: ascii("escape-character")?,
             array_delimiter: options.raw_text(&array_key).unwrap_or(";").to_owned(),
             null_literal: options.raw_text(&key("null-literal")).map(str::to_owned),
-            lossless: flag("lossless")?.unwrap_or(false),
+            tolerance: Tolerance::read(options, prefix)?,
             allow_comments: flag("allow-comments")?.unwrap_or(false),
             ignore_parse_errors: flag("ignore-parse-errors")?.unwrap_or(false),
             ignore_first_line: options.boolean(&first_line)?.unwrap_or(false),
@@ -74,7 +74,7 @@ impl CsvOptions {
     pub(super) fn scalar_rules(&self) -> ScalarRules {
         ScalarRules {
             timestamps: self.timestamps,
-            lossless: self.lossless,
+            tolerance: self.tolerance,
             lenient_dates: true,
         }
     }

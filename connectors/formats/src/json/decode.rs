@@ -15,7 +15,7 @@ use crate::charset::unicode_text;
 use crate::column::{Column, Values, map_fields};
 use crate::nulled::NulledFields;
 use crate::parse::out_of_range;
-use crate::scalar::{self, OtherTimestamp, Scalar, ScalarRules};
+use crate::scalar::{self, Mismatch, OtherTimestamp, Scalar, ScalarRules, Tolerance};
 use crate::{DecodeError, Decoded, Decoder};
 
 /// Reads records of one schema. Fields are matched by name; unknown ones are skipped, missing ones are NULL.
@@ -33,7 +33,6 @@ struct Reader {
     ignore_errors: bool,
     fail_on_missing: bool,
     allows_non_numeric: bool,
-    has_decimals: bool,
     scratch: String,
     nulled: NulledFields,
     shapes: Shapes,
@@ -65,7 +64,6 @@ impl JsonDecoder {
             check_type(field)?;
         }
         let root = Field::new("", DataType::Struct(schema.fields().clone()), false);
-        let has_decimals = has_decimals(root.data_type());
         Ok(Self {
             root: Column::new(&Arc::new(root))?,
             root_place: Place::ROOT,
@@ -76,7 +74,6 @@ impl JsonDecoder {
                 ignore_errors: options.ignore_parse_errors,
                 fail_on_missing: options.fail_on_missing_field,
                 allows_non_numeric: options.allow_non_numeric_numbers,
-                has_decimals,
                 scratch: String::new(),
                 nulled: NulledFields::default(),
                 shapes: Shapes::new(),
@@ -87,8 +84,7 @@ impl JsonDecoder {
     /// Appends the rows of a record, which can hold several JSON values, as in the objects that Firehose writes. After an error, the rows of the
     /// complete values stay.
     fn read_record(&mut self, text: &str) -> std::result::Result<(), (String, Extent)> {
-        let mut parser = Parser::new(text, self.reader.has_decimals);
-        parser.keeps_numbers = self.reader.rules.lossless;
+        let mut parser = Parser::new(text);
         parser.allows_non_numeric = self.reader.allows_non_numeric;
         while let Some(first) = parser.next_value() {
             let before = self.root.len();
@@ -184,15 +180,6 @@ fn describe(fault: &Fault) -> String {
     format!("byte {}{field}: {}", fault.position, fault.reason)
 }
 
-fn has_decimals(data_type: &DataType) -> bool {
-    match data_type {
-        DataType::Decimal128(..) => true,
-        DataType::List(inner) | DataType::Map(inner, _) => has_decimals(inner.data_type()),
-        DataType::Struct(fields) => fields.iter().any(|field| has_decimals(field.data_type())),
-        _ => false,
-    }
-}
-
 /// Refuses what the format has no text for.
 pub(super) fn check_type(field: &Field) -> Result<()> {
     match field.data_type() {
@@ -273,7 +260,7 @@ impl Reader {
             },
         };
         scalar::append(column, scalar, self.rules)
-            .map_err(|_| self.explain(mismatch(column, position, first), column, scalar))
+            .map_err(|cause| self.explain(mismatch(column, position, first), cause, column, scalar))
     }
 
     #[inline(never)]
@@ -281,14 +268,11 @@ impl Reader {
         let position = parser.position();
         // The copy has escapes for the control characters that only this parser accepts.
         let mut json = Vec::new();
-        let kept_numbers = std::mem::replace(&mut parser.keeps_numbers, true);
-        let copied = parser.compact(&mut json, &mut self.scratch);
-        parser.keeps_numbers = kept_numbers;
-        copied?;
+        parser.compact(&mut json, &mut self.scratch)?;
         let rules = ParseRules {
             allow_duplicate_keys: true,
             allow_trailing_text: false,
-            lossless: self.rules.lossless,
+            lossless: self.rules.tolerance == Tolerance::Nothing,
         };
         let value = variant::parse(&String::from_utf8_lossy(&json), rules).map_err(|error| {
             Box::new(Fault {
@@ -304,8 +288,16 @@ impl Reader {
 
     /// Adds the cause of a mismatch, or a way out.
     #[cold]
-    fn explain(&self, mut fault: Box<Fault>, column: &Column, scalar: Scalar<'_>) -> Box<Fault> {
-        if let Scalar::Text(text) = scalar
+    fn explain(
+        &self,
+        mut fault: Box<Fault>,
+        cause: Mismatch,
+        column: &Column,
+        scalar: Scalar<'_>,
+    ) -> Box<Fault> {
+        if let Some(advice) = cause.advice() {
+            fault.reason = format!("{}; {advice}", fault.reason);
+        } else if let Scalar::Text(text) = scalar
             && let Some(OtherTimestamp::OutOfRange) = OtherTimestamp::of(column, text, self.rules)
         {
             fault.reason = out_of_range(&column.type_name(), TimeUnit::Nanosecond);

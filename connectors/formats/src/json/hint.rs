@@ -1,18 +1,15 @@
 //! Names the change to a table that most likely makes a JSON value readable.
 
 use crate::column::{Column, Values};
-use crate::scalar::{OtherTimestamp, Scalar, ScalarRules, loss_of, zone_hint};
+use crate::scalar::{OtherTimestamp, Scalar, ScalarRules, zone_hint};
 
-/// For a scalar that does not fit its column. `prefix` is that of the options, or empty if the table has none.
+/// For a scalar that is not of its column's type. `prefix` is that of the options, or empty if the table has none.
 pub(super) fn value_hint(
     column: &Column,
     scalar: Scalar<'_>,
     rules: ScalarRules,
     prefix: &str,
 ) -> Option<String> {
-    if let Some(loss) = loss_of(column, scalar, rules) {
-        return Some(loss.to_owned());
-    }
     let is_timestamp = matches!(column.values, Values::Timestamp(..));
     let text = match scalar {
         Scalar::Text(text) => text,

@@ -4,7 +4,7 @@ use weir_connectors_api::OptionReader;
 use weir_dataflow::{Error, Result};
 
 use crate::parse::TimestampStandard;
-use crate::scalar::ScalarRules;
+use crate::scalar::{ScalarRules, Tolerance};
 
 /// What to do with a map's NULL key when writing.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -23,7 +23,7 @@ pub struct JsonOptions {
     pub ignore_parse_errors: bool,
     pub fail_on_missing_field: bool,
     pub timestamps: TimestampStandard,
-    pub lossless: bool,
+    pub tolerance: Tolerance,
     pub allow_non_numeric_numbers: bool,
     pub null_key: NullKey,
     pub plain_decimals: bool,
@@ -70,7 +70,7 @@ impl JsonOptions {
             ignore_parse_errors: flag("ignore-parse-errors")?,
             fail_on_missing_field: false,
             timestamps: TimestampStandard::read(options, prefix)?.unwrap_or_default(),
-            lossless: flag("lossless")?,
+            tolerance: Tolerance::read(options, prefix)?,
             allow_non_numeric_numbers: flag("allow-non-numeric-numbers")?,
             null_key: match mode {
                 Some("DROP") => NullKey::Drop,
@@ -86,7 +86,7 @@ impl JsonOptions {
     pub(crate) fn scalar_rules(&self) -> ScalarRules {
         ScalarRules {
             timestamps: self.timestamps,
-            lossless: self.lossless,
+            tolerance: self.tolerance,
             lenient_dates: false,
         }
     }

@@ -3,8 +3,6 @@
 use memchr::memchr2;
 use wide::u8x16;
 
-use crate::print;
-
 /// Deeper nesting is refused, as Jackson does.
 const MAX_DEPTH: usize = 1000;
 
@@ -38,10 +36,6 @@ pub(super) type Parsed<T> = Result<T, Box<Fault>>;
 pub(super) struct Parser<'a> {
     text: &'a str,
     at: usize,
-    /// Of the table, see [`write_float`].
-    has_decimals: bool,
-    /// Whether compacted text keeps its numbers as written.
-    pub(super) keeps_numbers: bool,
     /// Whether [`NON_NUMERIC_NUMBERS`] are accepted, and whether one has been read.
     pub(super) allows_non_numeric: bool,
     pub(super) has_non_numeric: bool,
@@ -125,12 +119,10 @@ impl Target for Vec<u8> {
 }
 
 impl<'a> Parser<'a> {
-    pub(super) fn new(text: &'a str, has_decimals: bool) -> Self {
+    pub(super) fn new(text: &'a str) -> Self {
         Self {
             text,
             at: 0,
-            has_decimals,
-            keeps_numbers: false,
             allows_non_numeric: false,
             has_non_numeric: false,
         }
@@ -417,11 +409,7 @@ impl<'a> Parser<'a> {
             b'f' => self.literal("false")?,
             b'n' => self.literal("null")?,
             _ => {
-                let (number, is_float) = self.number()?;
-                if let Some(out) = out.buffer().filter(|_| is_float && !self.keeps_numbers) {
-                    write_float(out, number, self.has_decimals);
-                    return Ok(());
-                }
+                self.number()?;
             }
         }
         if let Some(out) = out.buffer() {
@@ -518,27 +506,6 @@ fn quote_or_backslash(bytes: &[u8]) -> Option<usize> {
     Some(searched + memchr2(b'"', b'\\', &bytes[searched..])?)
 }
 
-/// A number with a fraction or exponent as Jackson writes it again: it has read a BigDecimal if the table has a DECIMAL anywhere, else a double.
-fn write_float(out: &mut Vec<u8>, number: &str, has_decimals: bool) {
-    match (number.parse::<f64>(), big_decimal(number)) {
-        (_, Some((unscaled, scale))) if has_decimals => {
-            print::decimal_stripped(out, unscaled, scale);
-        }
-        (Ok(value), _) if !has_decimals && value.is_finite() => print::double(out, value),
-        _ => out.extend_from_slice(number.as_bytes()),
-    }
-}
-
-/// Digits and scale, if they are few enough.
-fn big_decimal(number: &str) -> Option<(i128, i8)> {
-    let (mantissa, exponent) = number.split_once(['e', 'E']).unwrap_or((number, "0"));
-    let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
-    let digits = i64::try_from(fraction.len()).ok()?;
-    let scale = digits.checked_sub(exponent.parse().ok()?)?;
-    let unscaled = format!("{whole}{fraction}").parse().ok()?;
-    Some((unscaled, i8::try_from(scale).ok()?))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -553,14 +520,14 @@ mod tests {
             let value = "x".repeat(length) + special;
             let quoted = serde_json::to_string(&value).unwrap();
             let text = quoted.clone() + &"\"".repeat(trailing);
-            let (mut parser, mut scratch) = (Parser::new(&text, false), String::new());
+            let (mut parser, mut scratch) = (Parser::new(&text), String::new());
             let read = match parser.string(&mut scratch).unwrap() {
                 Token::Borrowed(text) => text,
                 Token::Unescaped => &scratch,
             };
             assert_eq!((read, parser.position()), (value.as_str(), quoted.len()));
             assert!(
-                Parser::new(&quoted[..quoted.len() - 1], false)
+                Parser::new(&quoted[..quoted.len() - 1])
                     .skip(&mut scratch)
                     .is_err()
             );

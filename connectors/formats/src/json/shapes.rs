@@ -341,7 +341,7 @@ mod tests {
         let (mut shapes, mut scratch) = (Shapes::new(), String::new());
         for number in 0..20_000 {
             let text = format!("{{\"{}\":{{\"{number}\":1}}}}", number % 700);
-            let mut parser = Parser::new(&text, false);
+            let mut parser = Parser::new(&text);
             shapes.skip(Place::ROOT, &mut parser, &mut scratch).unwrap();
             assert_eq!(parser.position(), text.len());
         }

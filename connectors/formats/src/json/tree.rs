@@ -44,7 +44,7 @@ impl<'a> JsonRows<'a> {
     /// Unless `is_whole`, the text may end in the middle of a value.
     pub fn read(text: &'a str, is_whole: bool) -> Self {
         let (mut read, mut base) = (Self::default(), 0);
-        let mut parser = Parser::new(text, false);
+        let mut parser = Parser::new(text);
         while parser.next_value().is_some() {
             let (start, before) = (base + parser.position(), read.rows.len());
             parser.allows_non_numeric = true;
@@ -63,7 +63,7 @@ impl<'a> JsonRows<'a> {
                 break;
             };
             base = start + length;
-            parser = Parser::new(&text[base..], false);
+            parser = Parser::new(&text[base..]);
         }
         read
     }

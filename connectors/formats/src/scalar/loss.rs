@@ -1,91 +1,87 @@
-//! Finds the values that Flink's conversions accept but change, for the option `lossless`.
-
-#[cfg(test)]
-mod tests;
+//! The option `lossless`, and the values that only `'lossless' = 'true'` refuses.
 
 use std::fmt::LowerExp;
 use std::str::FromStr;
 
 use arrow::datatypes::TimeUnit;
-use weir_common::calendar;
+use weir_common::convert::{self, Misfit, Rounding};
+use weir_connectors_api::OptionReader;
+use weir_dataflow::Result;
 
-use super::{Scalar, ScalarRules};
-use crate::column::{Column, Values};
-use crate::parse::{self, java_trim};
+use super::{Mismatch, ScalarRules};
+use crate::column::Values;
+use crate::parse;
 
-const DIGITS: &str =
-    "digits would be lost, so declare the column as a DECIMAL that holds them, or as STRING";
-const FRACTION: &str = "digits would be lost, so declare the column as DOUBLE or DECIMAL";
-const PREFIX: &str = "a leading zero or plus sign would be lost, so declare the column as STRING";
-const SECONDS: &str = "fractional seconds would be lost, so raise the column's precision";
-const TIME: &str = "TIME holds only milliseconds, so declare the column as STRING";
-const DAY: &str = "the month has no such day; to keep the text, declare the column as STRING";
+/// What a value may lose to fit its column. Its magnitude is never among that.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Tolerance {
+    /// `'lossless' = 'true'`
+    Nothing,
+    /// Its spelling, and the digits beyond the scale or precision of a column that is not an integer.
+    #[default]
+    Rounding,
+    /// `'lossless' = 'false'`: also its fraction in an integer column.
+    Fractions,
+}
 
-/// What the column would lose of the value, and the remedy. `None` if the rules allow losses.
-#[inline]
-pub(crate) fn loss_of(
-    column: &Column,
-    scalar: Scalar<'_>,
-    rules: ScalarRules,
-) -> Option<&'static str> {
-    if rules.lossless {
-        find(&column.values, scalar, rules)
-    } else {
-        None
+impl Tolerance {
+    /// Reads `lossless` of the format or connector whose keys start with `prefix`.
+    pub fn read(options: &OptionReader<'_>, prefix: &str) -> Result<Self> {
+        Ok(match options.boolean(&format!("{prefix}lossless"))? {
+            Some(true) => Self::Nothing,
+            None => Self::Rounding,
+            Some(false) => Self::Fractions,
+        })
+    }
+
+    pub(crate) fn integer_rounding(self) -> Rounding {
+        if self == Self::Fractions {
+            Rounding::TowardZero
+        } else {
+            Rounding::Exact
+        }
     }
 }
 
-/// Values that the column cannot read at all are left to the conversion.
-fn find(values: &Values, scalar: Scalar<'_>, rules: ScalarRules) -> Option<&'static str> {
-    let text = java_trim(scalar.text());
+/// What rounding would lose of a value. Values that the column cannot read at all are left to the conversion.
+pub(super) fn find(values: &Values, text: &str, rules: ScalarRules) -> Option<Mismatch> {
+    let text = convert::trim(text);
     match values {
         Values::Int8(_)
         | Values::Int16(_)
         | Values::Int32(_)
         | Values::Int64(_)
         | Values::YearMonth(_)
-        | Values::DayTime(_) => match scalar {
-            Scalar::Float(_) => {
-                let read = i128::from(scalar.whole()?);
-                (parse::exact_decimal(text, 19, 0) != Some(read)).then_some(FRACTION)
-            }
-            _ => lost_prefix(text),
-        },
+        | Values::DayTime(_) => lost_prefix(text),
         Values::Float32(_) => float_loss(text, fits::<f32>(text, f32::DIGITS)),
         Values::Float64(_) => float_loss(text, fits_double(text)),
         Values::Decimal(_, precision, scale) => {
-            match parse::exact_decimal(text, *precision, *scale) {
-                Some(_) => lost_prefix(text),
-                None => parse::decimal(text, *precision, *scale).and(Some(DIGITS)),
+            match convert::decimal(text, *precision, *scale, Rounding::Exact) {
+                Ok(_) => lost_prefix(text),
+                Err(misfit) => (misfit == Misfit::Inexact).then_some(Mismatch::Digits),
             }
         }
-        Values::Date(_) => is_past_its_month(text).then_some(DAY),
         Values::Time(_) if is_finer(text, TimeUnit::Millisecond) => {
-            parse::time_ms(text, true).and(Some(TIME))
+            parse::time_ms(text, true).and(Some(Mismatch::Time))
         }
-        Values::Timestamp(_, unit, zoned) => {
-            let lost = if is_finer(text, *unit) {
-                SECONDS
-            } else {
-                is_past_its_month(text.get(..10)?).then_some(DAY)?
-            };
-            parse::timestamp(text, rules.timestamps, *zoned, *unit).and(Some(lost))
+        Values::Timestamp(_, unit, zoned) if is_finer(text, *unit) => {
+            parse::timestamp(text, rules.timestamps, *zoned, *unit).and(Some(Mismatch::Seconds))
         }
         _ => None,
     }
 }
 
 /// Postal codes and phone numbers need theirs.
-fn lost_prefix(number: &str) -> Option<&'static str> {
+fn lost_prefix(number: &str) -> Option<Mismatch> {
     let unsigned = number.trim_start_matches('-').as_bytes();
-    matches!(unsigned, [b'+' | b'0', b'0'..=b'9', ..]).then_some(PREFIX)
+    matches!(unsigned, [b'+' | b'0', b'0'..=b'9', ..]).then_some(Mismatch::Prefix)
 }
 
-fn float_loss(text: &str, is_exact: bool) -> Option<&'static str> {
+fn float_loss(text: &str, is_exact: bool) -> Option<Mismatch> {
     if is_exact {
         lost_prefix(text)
     } else {
-        parse::java_float::<f64>(text).and(Some(DIGITS))
+        convert::float::<f64>(text).ok().and(Some(Mismatch::Digits))
     }
 }
 
@@ -119,7 +115,8 @@ fn significant(number: &str) -> impl Iterator<Item = u8> {
     trimmed.bytes().filter(u8::is_ascii_digit)
 }
 
-fn is_finer(time: &str, unit: TimeUnit) -> bool {
+/// Whether a time or timestamp has digits beyond the unit.
+pub(crate) fn is_finer(time: &str, unit: TimeUnit) -> bool {
     let kept = match unit {
         TimeUnit::Second => 0,
         TimeUnit::Millisecond => 3,
@@ -129,15 +126,4 @@ fn is_finer(time: &str, unit: TimeUnit) -> bool {
     let (_, fraction) = time.split_once('.').unwrap_or_default();
     let digits = fraction.bytes().take_while(u8::is_ascii_digit);
     digits.skip(kept).any(|digit| digit != b'0')
-}
-
-/// Such as February 30, which a lenient date moves to the start of March.
-fn is_past_its_month(date: &str) -> bool {
-    ["29", "30", "31"]
-        .into_iter()
-        .any(|day| date.ends_with(day))
-        && parse::lenient_date(date).is_some_and(|days| {
-            let (_, _, day) = calendar::civil(i64::from(days));
-            day < 29
-        })
 }

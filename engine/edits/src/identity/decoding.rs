@@ -133,6 +133,12 @@ pub(crate) fn covers(source: &v1::Source, key: &str) -> bool {
         .as_ref()
         .and_then(|format| format.own_name(key))
         .is_some_and(|name| RECORD_OPTIONS.iter().any(|(known, _)| *known == name));
+    // The entries do not tell it from the default. It only lets a job continue.
+    let drops_fractions = key.ends_with(".lossless")
+        && (source.options.get(key)).is_some_and(|value| value.eq_ignore_ascii_case("false"));
+    if drops_fractions {
+        return false;
+    }
     selects_records
         || value.iter().chain(&record_key).any(|format| {
             key.strip_prefix(format.prefix) == Some("format")

@@ -1,9 +1,10 @@
-//! CAST and TRY_CAST as Flink has them.
+//! Explicit and implicit casts.
 //!
-//! Invariant: a cast is given both exact types, since precision and length are not in Arrow's types. A number that does not fit into a
-//! DECIMAL becomes NULL; everything else that can't be cast is an error ([`OnError::Fail`]) or NULL ([`OnError::Null`], TRY_CAST).
+//! Invariant: a cast is given both exact types, since precision and length are not in Arrow's types. A value that does not fit is an error
+//! ([`OnError::Fail`]) or NULL ([`OnError::Null`], TRY_CAST). The conversions of scalars give NULL for it, and [`Casting::cast`] reports that.
 
 mod from_text;
+mod losses;
 mod nested;
 mod number;
 pub(crate) mod temporal;
@@ -11,15 +12,17 @@ mod text;
 
 use std::sync::Arc;
 
-use arrow::array::AsArray;
-use arrow::array::{Array, ArrayRef, ArrowPrimitiveType, BooleanArray, new_null_array};
+use arrow::array::{Array, ArrayRef, AsArray, new_null_array};
 use datafusion_common::{Result, exec_err};
+use weir_common::convert::{self, Rounding};
 use weir_dataflow::types::LogicalType;
 
 use crate::coerce::types::{BYTES, STRING, is_integer, is_numeric, is_temporal, is_text};
-use crate::column::try_primitives;
 use crate::error::shortened;
+use crate::type_text;
 use crate::value::zone::Zone;
+
+pub(crate) use losses::can_cut;
 
 use LogicalType as T;
 
@@ -32,14 +35,57 @@ pub enum OnError {
     Null,
 }
 
+/// What happens to the end of a string that is too long, and to digits beyond a number's scale.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Excess {
+    /// An explicit cast cuts strings and the fractions of integers, and rounds a DECIMAL.
+    Cut,
+    /// An implicit cast keeps a string whole and refuses to lose digits, except that it rounds a number to a DECIMAL.
+    Keep,
+    /// A string that is put in order with a number is rounded in the direction that does not change the outcome.
+    Floor,
+    Ceiling,
+}
+
+impl Excess {
+    /// For a string that becomes an exact number.
+    fn rounding(self, to: &LogicalType) -> Rounding {
+        match self {
+            Self::Cut if is_integer(to) => Rounding::TowardZero,
+            Self::Cut => Rounding::HalfUp,
+            Self::Keep => Rounding::Exact,
+            Self::Floor => Rounding::Floor,
+            Self::Ceiling => Rounding::Ceiling,
+        }
+    }
+}
+
 /// How values are cast.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Casting {
     pub on_error: OnError,
+    pub excess: Excess,
     /// Of the session: between TIMESTAMP_LTZ and everything else.
     pub zone: Zone,
     /// As in Flink 1.14: lengths are not enforced, and some values are printed differently.
     pub legacy: bool,
+}
+
+/// The functions that stand for implicit casts where CAST would cut. They are all written as CAST.
+pub const IMPLICIT_CASTS: [&str; 3] = ["__implicit_cast", "__floor_cast", "__ceiling_cast"];
+
+/// Whether the function is CAST, explicit or implicit.
+pub fn is_cast(function: &str) -> bool {
+    function == "__cast" || IMPLICIT_CASTS.contains(&function)
+}
+
+/// Whether some value makes a function of [`is_cast`] fail. The types are its second and third argument.
+pub fn can_fail(function: &str, from: Option<&str>, to: Option<&str>) -> bool {
+    let [from, to] = [from, to].map(|name| name.and_then(type_text::parse));
+    let (Some(from), Some(to), Some(casting)) = (from, to, Casting::of(function)) else {
+        return true;
+    };
+    casting.can_fail(&from, &to)
 }
 
 /// Casts all values between two types, in the session time zone UTC.
@@ -54,8 +100,7 @@ pub fn cast_array(
 ) -> crate::Result<ArrayRef> {
     let casting = Casting {
         on_error,
-        zone: Zone::Utc,
-        legacy: false,
+        ..Casting::EXPLICIT
     };
     Ok(casting.cast(array, from, to)?)
 }
@@ -66,9 +111,8 @@ pub fn cast_array(
 /// If the array is not of the type.
 pub fn texts_in_zone(array: &ArrayRef, from: &LogicalType, zone: Zone) -> crate::Result<ArrayRef> {
     let casting = Casting {
-        on_error: OnError::Fail,
         zone,
-        legacy: false,
+        ..Casting::EXPLICIT
     };
     Ok(casting.cast(array, from, &LogicalType::VarChar(u32::MAX))?)
 }
@@ -143,6 +187,37 @@ fn width(integer: &LogicalType) -> u8 {
 }
 
 impl Casting {
+    /// CAST in UTC.
+    const EXPLICIT: Self = Self {
+        on_error: OnError::Fail,
+        excess: Excess::Cut,
+        zone: Zone::Utc,
+        legacy: false,
+    };
+
+    /// What a function does in UTC, if it is a cast.
+    pub(crate) fn of(function: &str) -> Option<Self> {
+        let (on_error, excess) = match function {
+            "__cast" => (OnError::Fail, Excess::Cut),
+            "__try_cast" | "__legacy_cast" => (OnError::Null, Excess::Cut),
+            "__implicit_cast" => (OnError::Fail, Excess::Keep),
+            "__floor_cast" => (OnError::Fail, Excess::Floor),
+            "__ceiling_cast" => (OnError::Fail, Excess::Ceiling),
+            _ => return None,
+        };
+        Some(Self {
+            on_error,
+            excess,
+            zone: Zone::Utc,
+            legacy: function == "__legacy_cast",
+        })
+    }
+
+    /// Whether some value of `from` does not fit `to`.
+    pub(crate) fn can_fail(&self, from: &LogicalType, to: &LogicalType) -> bool {
+        losses::can_fail(from, to, self.excess)
+    }
+
     pub(crate) fn cast(
         &self,
         array: &ArrayRef,
@@ -160,64 +235,53 @@ impl Casting {
             _ if self.legacy && is_bytes(to) => &BYTES,
             _ => to,
         };
-        match to {
+        let converted = match to {
             _ if is_text(to) => text::cast(array, from, to, *self),
             _ if is_text(from) => from_text::cast(array, to, self),
-            T::Boolean if is_numeric(from) => number::to_boolean(array, from),
             _ if number::is_numeric_layout(from) && number::is_numeric_layout(to) => {
-                number::cast(array, from, to)
+                number::cast(array, from, to, self.excess)
             }
             _ if is_temporal(from) && is_temporal(to) => temporal::cast(array, from, to, self.zone),
-            T::Binary(length) | T::VarBinary(length) if is_bytes(from) => {
-                nested::cut_bytes(array, *length, matches!(to, T::Binary(_)))
-            }
+            _ if is_bytes(from) && is_bytes(to) => nested::sized_bytes(array, to, self.excess),
             T::Array(_) | T::Map(..) | T::Multiset(_) | T::Row(_) => {
                 nested::cast(array, from, to, self)
             }
             _ => exec_err!("cannot cast {from} to {to}"),
+        }?;
+        if self.on_error == OnError::Fail
+            && converted.null_count() > array.null_count()
+            && let Some(row) =
+                (0..array.len()).find(|row| converted.is_null(*row) && array.is_valid(*row))
+        {
+            return self.refuse(&array.slice(row, 1), from, to);
         }
+        Ok(converted)
     }
 
-    /// Reads each string with `read`; `None` is a string that can't be read.
-    fn read<P: ArrowPrimitiveType>(
-        &self,
-        array: &ArrayRef,
-        to: &LogicalType,
-        read: impl Fn(&str) -> Option<Option<P::Native>>,
-    ) -> Result<ArrayRef> {
-        let source = array.as_string::<i32>();
-        let column = try_primitives::<P>(source.len(), |row| {
-            if source.is_null(row) {
-                return Ok(None);
-            }
-            let text = source.value(row);
-            read(text).map_or_else(|| self.unreadable(text, to), Ok)
-        })?;
-        Ok(Arc::new(column.with_data_type(to.to_arrow())))
-    }
-
-    fn unreadable<V>(&self, text: &str, to: &LogicalType) -> Result<Option<V>> {
-        match self.on_error {
-            OnError::Null => Ok(None),
-            OnError::Fail => exec_err!(
-                "cannot cast '{}' to {to}; use TRY_CAST to get NULL for invalid values",
-                shortened(text)
-            ),
+    /// The error for a value that does not fit.
+    #[cold]
+    fn refuse(&self, value: &ArrayRef, from: &LogicalType, to: &LogicalType) -> Result<ArrayRef> {
+        if is_bytes(from) {
+            return exec_err!(
+                "cannot cast bytes that are not valid UTF-8 to {to}; use DECODE with their \
+                 charset, or TRY_CAST to get NULL"
+            );
         }
-    }
-
-    fn read_booleans(&self, array: &ArrayRef) -> Result<ArrayRef> {
-        let mut values = Vec::with_capacity(array.len());
-        for value in array.as_string::<i32>() {
-            let read = match value {
-                None => None,
-                Some(text) => match from_text::boolean(text) {
-                    Some(value) => Some(value),
-                    None => self.unreadable(text, &T::Boolean)?,
-                },
-            };
-            values.push(read);
+        let texts = self.cast(value, from, &STRING)?;
+        let text = texts.as_string::<i32>().value(0);
+        let quote = if is_text(from) { "'" } else { "" };
+        let failure = format!("cannot cast {quote}{}{quote} to {to}", shortened(text));
+        let is_number =
+            convert::decimal(text, 38, 0, Rounding::TowardZero) != Err(convert::Misfit::Invalid);
+        if is_text(from) && !(is_numeric(to) && is_number) {
+            exec_err!("{failure}; use TRY_CAST to get NULL for invalid values")
+        } else if self.excess == Excess::Keep && Self::EXPLICIT.cast(value, from, to).is_ok() {
+            exec_err!("{failure} without losing digits; write a CAST to drop them")
+        } else {
+            exec_err!(
+                "{failure}: the value is out of range; use a type that holds it, or TRY_CAST to \
+                 get NULL"
+            )
         }
-        Ok(Arc::new(BooleanArray::from(values)))
     }
 }

@@ -2,16 +2,52 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray, BinaryBuilder, ListArray, MapArray, StructArray};
+use arrow::array::{
+    Array, ArrayRef, AsArray, BinaryBuilder, ListArray, MapArray, StructArray, UInt32Array,
+    new_null_array,
+};
+use arrow::compute::{concat, take};
 use arrow::datatypes::{DataType, FieldRef, Fields};
-use datafusion_common::{Result, exec_err, internal_err};
+use datafusion_common::{DataFusionError, Result, exec_err, internal_err};
 use weir_dataflow::types::{LogicalField, LogicalType};
 
-use super::Casting;
+use super::{Casting, Excess, OnError};
 
 use LogicalType as T;
 
+/// A value fails, or becomes NULL, as a whole.
 pub(super) fn cast(
+    array: &ArrayRef,
+    from: &LogicalType,
+    to: &LogicalType,
+    casting: &Casting,
+) -> Result<ArrayRef> {
+    if !casting.can_fail(from, to) {
+        return by_parts(array, from, to, casting);
+    }
+    // The parts of NULLs, and of rows outside of a slice, must not fail the cast.
+    let rows = UInt32Array::new((0..array.len() as u32).collect(), array.nulls().cloned());
+    let failing = Casting {
+        on_error: OnError::Fail,
+        ..*casting
+    };
+    match by_parts(&take(array, &rows, None)?, from, to, &failing) {
+        Err(DataFusionError::Execution(_) | DataFusionError::ArrowError(..))
+            if casting.on_error == OnError::Null =>
+        {
+            let half = array.len() / 2;
+            if half == 0 {
+                return Ok(new_null_array(&to.to_arrow(), 1));
+            }
+            let first = cast(&array.slice(0, half), from, to, casting)?;
+            let second = cast(&array.slice(half, array.len() - half), from, to, casting)?;
+            Ok(concat(&[&first, &second])?)
+        }
+        converted => converted,
+    }
+}
+
+fn by_parts(
     array: &ArrayRef,
     from: &LogicalType,
     to: &LogicalType,
@@ -85,25 +121,23 @@ fn row(
     )?))
 }
 
-/// Cuts at `length` bytes; fills up with zeros if `pad`.
-pub(super) fn cut_bytes(array: &ArrayRef, length: u32, pad: bool) -> Result<ArrayRef> {
-    let length = length as usize;
-    if pad {
-        crate::size::check((array.len() - array.null_count()).saturating_mul(length))?;
-    }
-    let mut builder = BinaryBuilder::new();
+/// Pads a BINARY with zeros. Only an explicit cast cuts.
+pub(super) fn sized_bytes(array: &ArrayRef, to: &LogicalType, excess: Excess) -> Result<ArrayRef> {
+    let cuts = excess == Excess::Cut;
+    let (least, length) = match to {
+        T::Binary(length) => (*length as usize, *length as usize),
+        T::VarBinary(length) if cuts && *length != u32::MAX => (0, *length as usize),
+        _ => return Ok(Arc::clone(array)),
+    };
+    let most = if cuts { length } else { usize::MAX };
+    crate::size::check((array.len() - array.null_count()).saturating_mul(least))?;
+    let (mut builder, mut sized) = (BinaryBuilder::new(), Vec::new());
     for value in array.as_binary::<i32>() {
-        let Some(value) = value else {
-            builder.append_null();
-            continue;
-        };
-        if pad && value.len() < length {
-            let mut padded = value.to_vec();
-            padded.resize(length, 0);
-            builder.append_value(padded);
-        } else {
-            builder.append_value(&value[..value.len().min(length)]);
-        }
+        builder.append_option(value.map(|value| {
+            value.clone_into(&mut sized);
+            sized.resize(value.len().clamp(least, most), 0);
+            &sized
+        }));
     }
     Ok(Arc::new(builder.finish()))
 }

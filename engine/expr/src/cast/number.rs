@@ -1,18 +1,22 @@
-//! Numbers and booleans among each other: Java's narrowing (integers wrap, doubles saturate), HALF_UP into DECIMAL.
+//! Numbers and Booleans among each other. A number that does not fit becomes NULL, which the caller notices.
 
 use std::sync::Arc;
 
 use arrow::array::{
-    ArrayRef, AsArray, BooleanArray, Decimal128Array, Float64Array, Int64Array, PrimitiveArray,
+    Array, ArrayRef, AsArray, BooleanArray, Decimal128Array, Float64Array, Int64Array,
+    PrimitiveArray,
 };
 use arrow::datatypes::{
     ArrowPrimitiveType, DataType, Decimal128Type, Float32Type, Float64Type, Int8Type, Int16Type,
     Int32Type, Int64Type,
 };
 use datafusion_common::{Result, exec_err};
+use weir_common::convert::{self, Rounding};
 use weir_dataflow::types::LogicalType;
 
+use super::Excess;
 use crate::coerce::types::{is_integer, is_numeric};
+use crate::column::primitives;
 use crate::value::{decimal, floating};
 
 use LogicalType as T;
@@ -43,93 +47,95 @@ fn source(array: &ArrayRef, from: &LogicalType) -> Result<Source> {
     })
 }
 
-pub(super) fn cast(array: &ArrayRef, from: &LogicalType, to: &LogicalType) -> Result<ArrayRef> {
-    if *from == T::Float && *to == T::Double || is_integer(from) && matches!(to, T::Float) {
+pub(super) fn cast(
+    array: &ArrayRef,
+    from: &LogicalType,
+    to: &LogicalType,
+    excess: Excess,
+) -> Result<ArrayRef> {
+    if is_integer(from) && *to == T::Float {
         return Ok(arrow::compute::cast(array, &to.to_arrow())?);
     }
-    if let (T::Float, T::Decimal(precision, scale)) = (from, to) {
-        return Ok(float_to_decimal(array, *precision, *scale));
-    }
     let source = source(array, from)?;
+    let cuts = excess == Excess::Cut;
     Ok(match to {
-        T::TinyInt => Arc::new(narrow::<Int8Type>(&source, |v| v as i8, |v| v as i32 as i8)),
-        T::SmallInt => Arc::new(narrow::<Int16Type>(
-            &source,
-            |v| v as i16,
-            |v| v as i32 as i16,
-        )),
-        T::Int => Arc::new(narrow::<Int32Type>(&source, |v| v as i32, |v| v as i32)),
-        T::BigInt => Arc::new(narrow::<Int64Type>(&source, |v| v, |v| v as i64)),
-        T::Float => Arc::new(widen::<Float32Type>(&source, |v| v as f32)),
-        T::Double => Arc::new(widen::<Float64Type>(&source, |v| v)),
-        T::Decimal(precision, scale) => to_decimal(&source, *precision, *scale)?,
-        T::Boolean => to_boolean(array, from)?,
+        T::TinyInt => Arc::new(source.integers::<Int8Type>(cuts)),
+        T::SmallInt => Arc::new(source.integers::<Int16Type>(cuts)),
+        T::Int => Arc::new(source.integers::<Int32Type>(cuts)),
+        T::BigInt => Arc::new(source.integers::<Int64Type>(cuts)),
+        T::Float => {
+            let single = |value| convert::single(value).ok();
+            Arc::new(source.doubles().unary_opt::<_, Float32Type>(single))
+        }
+        T::Double => Arc::new(source.doubles()),
+        T::Decimal(precision, scale) => {
+            let decimals = source.decimals(from, *precision, *scale);
+            Arc::new(decimals.with_precision_and_scale(*precision, *scale)?)
+        }
+        T::Boolean => Arc::new(source.booleans()),
         _ => return exec_err!("cannot cast {from} to {to}"),
     })
 }
 
-fn narrow<P: ArrowPrimitiveType>(
-    source: &Source,
-    whole: impl Fn(i64) -> P::Native,
-    float: impl Fn(f64) -> P::Native,
-) -> PrimitiveArray<P> {
-    match source {
-        Source::Whole(array) => array.unary(whole),
-        Source::Float(array) => array.unary(float),
-        Source::Decimal(array, scale) => {
-            let power = decimal::pow10(i32::from(*scale)).unwrap_or(i128::MAX);
-            array.unary(|value| whole((value / power) as i64))
+impl Source {
+    /// Unless it `cuts`, a number with a fraction does not fit.
+    fn integers<P: ArrowPrimitiveType<Native: TryFrom<i128>>>(
+        &self,
+        cuts: bool,
+    ) -> PrimitiveArray<P> {
+        match self {
+            Self::Whole(array) => array.unary_opt(|value| convert::narrow(value.into()).ok()),
+            Self::Float(array) => array.unary_opt(|value| {
+                (cuts || value.fract() == 0.0).then(|| convert::whole(value).ok())?
+            }),
+            Self::Decimal(array, scale) => {
+                let power = decimal::pow10(i32::from(*scale)).unwrap_or(i128::MAX);
+                array.unary_opt(|value| {
+                    (cuts || value % power == 0).then(|| convert::narrow(value / power).ok())?
+                })
+            }
         }
     }
-}
 
-fn widen<P: ArrowPrimitiveType>(
-    source: &Source,
-    double: impl Fn(f64) -> P::Native,
-) -> PrimitiveArray<P> {
-    match source {
-        Source::Whole(array) => array.unary(|value| double(value as f64)),
-        Source::Float(array) => array.unary(double),
-        Source::Decimal(array, scale) => {
-            array.unary(|value| double(decimal::to_f64(value, *scale)))
+    fn doubles(&self) -> Float64Array {
+        match self {
+            Self::Whole(array) => array.unary(|value| value as f64),
+            Self::Float(array) => array.clone(),
+            Self::Decimal(array, scale) => array.unary(|value| decimal::to_f64(value, *scale)),
         }
     }
-}
 
-fn to_decimal(source: &Source, precision: u8, scale: i8) -> Result<ArrayRef> {
-    let array: Decimal128Array = match source {
-        Source::Whole(array) => {
-            array.unary_opt(|value| decimal::rescale(i128::from(value), 0, scale, precision))
+    fn decimals(&self, from: &LogicalType, precision: u8, scale: i8) -> Decimal128Array {
+        match self {
+            Self::Whole(array) => {
+                array.unary_opt(|value| decimal::rescale(i128::from(value), 0, scale, precision))
+            }
+            Self::Decimal(array, own) => {
+                array.unary_opt(|value| decimal::rescale(value, *own, scale, precision))
+            }
+            // A floating-point number stands for its shortest text, which for a FLOAT is not that of the equal DOUBLE.
+            Self::Float(array) => {
+                let mut text = String::new();
+                primitives(array.len(), |row| {
+                    let value = array.is_valid(row).then(|| array.value(row))?;
+                    text.clear();
+                    if *from == T::Float {
+                        floating::write_f32(&mut text, value as f32);
+                    } else {
+                        floating::write_f64(&mut text, value);
+                    }
+                    convert::decimal(&text, precision, scale, Rounding::HalfUp).ok()
+                })
+            }
         }
-        Source::Float(array) => array.unary_opt(|value| {
-            let mut text = String::with_capacity(24);
-            floating::write_f64(&mut text, value);
-            decimal::parse(&text, precision, scale).flatten()
-        }),
-        Source::Decimal(array, from) => {
-            array.unary_opt(|value| decimal::rescale(value, *from, scale, precision))
+    }
+
+    /// Zero is FALSE.
+    fn booleans(&self) -> BooleanArray {
+        match self {
+            Self::Whole(array) => BooleanArray::from_unary(array, |value| value != 0),
+            Self::Float(array) => BooleanArray::from_unary(array, |value| value != 0.0),
+            Self::Decimal(array, _) => BooleanArray::from_unary(array, |value| value != 0),
         }
-    };
-    Ok(Arc::new(array.with_precision_and_scale(precision, scale)?))
-}
-
-/// By the digits of the FLOAT, not by those of the DOUBLE next to it.
-fn float_to_decimal(array: &ArrayRef, precision: u8, scale: i8) -> ArrayRef {
-    let floats = array.as_primitive::<Float32Type>();
-    let decimals: Decimal128Array = floats.unary_opt(|value| {
-        let mut text = String::with_capacity(16);
-        floating::write_f32(&mut text, value);
-        decimal::parse(&text, precision, scale).flatten()
-    });
-    Arc::new(decimals.with_data_type(DataType::Decimal128(precision, scale)))
-}
-
-/// Zero is FALSE.
-pub(super) fn to_boolean(array: &ArrayRef, from: &LogicalType) -> Result<ArrayRef> {
-    let values: BooleanArray = match source(array, from)? {
-        Source::Whole(array) => array.iter().map(|v| v.map(|v| v != 0)).collect(),
-        Source::Float(array) => array.iter().map(|v| v.map(|v| v != 0.0)).collect(),
-        Source::Decimal(array, _) => array.iter().map(|v| v.map(|v| v != 0)).collect(),
-    };
-    Ok(Arc::new(values))
+    }
 }

@@ -3,7 +3,7 @@
 use std::fmt::Write;
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray, StringBuilder, new_null_array};
+use arrow::array::{Array, ArrayRef, AsArray, StringBuilder};
 use arrow::datatypes::{
     DataType, Decimal128Type, DurationMillisecondType, Float32Type, Float64Type, Int8Type,
     Int16Type, Int32Type, Int64Type, IntervalYearMonthType,
@@ -12,8 +12,8 @@ use datafusion_common::{Result, exec_datafusion_err, exec_err};
 use weir_dataflow::types::{LogicalField, LogicalType};
 use weir_dataflow::variant;
 
-use super::Casting;
 use super::temporal::points;
+use super::{Casting, Excess, is_bytes};
 use crate::size;
 use crate::value::calendar::{self, MILLIS_PER_DAY};
 use crate::value::{chars, decimal, floating};
@@ -29,14 +29,27 @@ pub(super) fn cast(
     to: &LogicalType,
     casting: Casting,
 ) -> Result<ArrayRef> {
-    if let (T::Char(a) | T::VarChar(a), T::VarChar(b)) = (from, to)
-        && a <= b
-    {
-        return Ok(Arc::clone(array));
-    }
-    if *from == T::Null {
-        return Ok(new_null_array(&DataType::Utf8, array.len()));
-    }
+    let texts = match (from, to) {
+        (T::Char(a) | T::VarChar(a), T::VarChar(b)) if a <= b => return Ok(Arc::clone(array)),
+        (T::Char(_) | T::VarChar(_), _) => Arc::clone(array),
+        // Invalid UTF-8 becomes NULL, which the caller notices.
+        _ if is_bytes(from) => arrow::compute::cast(array, &DataType::Utf8)?,
+        _ => written(array, from, casting)?,
+    };
+    let cuts = casting.excess == Excess::Cut;
+    Ok(match to {
+        T::VarChar(length) if cuts && *length != u32::MAX => sized(&texts, 0, *length as usize),
+        T::VarChar(_) => texts,
+        T::Char(length) => {
+            let (length, values) = (*length as usize, texts.len() - texts.null_count());
+            size::check(values.saturating_mul(length))?;
+            sized(&texts, length, if cuts { length } else { usize::MAX })
+        }
+        _ => return exec_err!("{to} is not a string type"),
+    })
+}
+
+fn written(array: &ArrayRef, from: &LogicalType, casting: Casting) -> Result<ArrayRef> {
     let write = writer(array.as_ref(), from, casting)?;
     let mut builder = StringBuilder::with_capacity(array.len(), array.len() * 16);
     for row in 0..array.len() {
@@ -48,30 +61,20 @@ pub(super) fn cast(
             size::check(builder.values_slice().len())?;
         }
     }
-    let texts: ArrayRef = Arc::new(builder.finish());
-    Ok(match to {
-        T::VarChar(u32::MAX) => texts,
-        T::VarChar(length) => sized(&texts, *length as usize, false),
-        T::Char(length) => {
-            let values = texts.len() - texts.null_count();
-            size::check(values.saturating_mul(*length as usize))?;
-            sized(&texts, *length as usize, true)
-        }
-        _ => return exec_err!("{to} is not a string type"),
-    })
+    Ok(Arc::new(builder.finish()))
 }
 
-/// Cuts at `length` characters; fills up with blanks if `pad`.
-fn sized(texts: &ArrayRef, length: usize, pad: bool) -> ArrayRef {
+/// Pads with blanks to `least` characters, and cuts at `most`.
+fn sized(texts: &ArrayRef, least: usize, most: usize) -> ArrayRef {
     let mut builder = StringBuilder::with_capacity(texts.len(), texts.len() * 16);
     for text in texts.as_string::<i32>() {
         let Some(text) = text else {
             builder.append_null();
             continue;
         };
-        let _ = builder.write_str(&text[..chars::offset(text, length)]);
-        if pad {
-            for _ in chars::length(text)..length {
+        let _ = builder.write_str(&text[..chars::offset(text, most)]);
+        if least > 0 {
+            for _ in chars::length(text)..least {
                 let _ = builder.write_char(' ');
             }
         }

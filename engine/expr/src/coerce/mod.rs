@@ -18,12 +18,12 @@ use datafusion_expr::{BinaryExpr, Expr, Operator};
 use std::sync::Arc;
 use weir_dataflow::types::{LogicalField, LogicalType};
 
-use crate::cast::{is_castable, is_plain_widening};
+use crate::cast::{Casting, IMPLICIT_CASTS, can_cut, is_cast, is_castable, is_plain_widening};
 use crate::error::{ExprError, Result};
 use crate::functions;
 use crate::functions::is_native;
 use outline::Outline;
-use types::{Arithmetic, arithmetic_result, comparison_type, order_type};
+use types::{Arithmetic, arithmetic_result, comparison_type, is_numeric, is_text, order_type};
 
 pub use outline::field_of;
 pub use types::common_type;
@@ -32,6 +32,8 @@ pub use types::common_type;
 pub(crate) const OF_DECIMAL: &str = "__of_decimal";
 /// Rounds a DOUBLE to the nearest FLOAT.
 pub(crate) const AS_FLOAT: &str = "__as_float";
+/// The name of the target field that makes a cast [`implicit`].
+const IMPLICIT: &str = "implicit";
 /// NULLIF and COALESCE become a CASE that repeats an operand, unless they have more nodes than this.
 const REPEATED_NODES: usize = 500;
 /// The most nodes of a coerced expression.
@@ -41,6 +43,12 @@ const NODES: usize = 1_000_000;
 /// folded, and is left out of an expression's text, which identifies operators in savepoints.
 pub fn is_annotation(function: &str) -> bool {
     function == OF_DECIMAL || function == AS_FLOAT
+}
+
+/// A cast that the user did not write, and that therefore cuts nothing. It is not coerced yet.
+pub fn implicit(expr: Expr, target: &LogicalField) -> Expr {
+    let field = Arc::new(target.to_field(IMPLICIT));
+    Expr::Cast(Cast::new_from_field(Box::new(expr), field))
 }
 
 /// The exact type of a coerced expression.
@@ -179,7 +187,13 @@ impl Coercer {
                 "cannot compare {left_type} with {right_type} ({op}); CAST one of them"
             )));
         };
-        let operand = |expr: Expr, own: &LogicalType, other: &LogicalType| {
+        // A string `s` is above an integer `n` exactly if its ceiling is, and below it exactly if its floor is.
+        let [of_left, of_right] = match op {
+            Operator::Gt | Operator::LtEq => ["__ceiling_cast", "__floor_cast"],
+            Operator::Lt | Operator::GtEq => ["__floor_cast", "__ceiling_cast"],
+            _ => ["__implicit_cast"; 2],
+        };
+        let operand = |expr: Expr, own: &LogicalType, other: &LogicalType, of_text| {
             let annotation = match (own, other) {
                 (LogicalType::Decimal(..), LogicalType::Float | LogicalType::Double) if orders => {
                     Some(OF_DECIMAL)
@@ -189,17 +203,36 @@ impl Coercer {
                 }
                 _ => None,
             };
-            annotated(self.cast_to(expr, &common, schema)?, annotation)
+            let function = if is_text(own) && is_numeric(other) {
+                of_text
+            } else {
+                "__implicit_cast"
+            };
+            annotated(self.cast_by(function, expr, &common, schema)?, annotation)
         };
-        let left = operand(left, &left_type, &right_type)?;
-        Ok(binary(left, op, operand(right, &right_type, &left_type)?))
+        let left = operand(left, &left_type, &right_type, of_left)?;
+        Ok(binary(
+            left,
+            op,
+            operand(right, &right_type, &left_type, of_right)?,
+        ))
     }
 
-    /// Casts as Flink does it implicitly; an expression that has the type already stays as it is.
+    /// Casts implicitly, which cuts nothing; an expression that has the type already stays as it is.
     ///
     /// # Errors
-    /// If there is no cast.
+    /// If there is no cast, or the expression is a literal that does not fit.
     pub fn cast_to(&self, expr: Expr, target: &LogicalType, schema: &DFSchema) -> Result<Expr> {
+        self.cast_by("__implicit_cast", expr, target, schema)
+    }
+
+    fn cast_by(
+        &self,
+        function: &str,
+        expr: Expr,
+        target: &LogicalType,
+        schema: &DFSchema,
+    ) -> Result<Expr> {
         let from = type_of(&expr, schema)?.logical_type;
         if from == *target {
             return Ok(expr);
@@ -221,7 +254,7 @@ impl Coercer {
             }
             return Ok(plain_cast(expr, target));
         }
-        self.own_cast("__cast", expr, &from, target)
+        self.own_cast(function, expr, &from, target)
     }
 
     /// A cast by our function, even where the types are alike.
@@ -242,6 +275,16 @@ impl Coercer {
                 "cannot cast {from} to {target}{hint}"
             )));
         }
+        let is_implicit = IMPLICIT_CASTS.contains(&function);
+        if is_implicit && !self.legacy_cast {
+            check_literal(function, &expr, from, target)?;
+        }
+        // Where the two agree, task managers of earlier releases know the function.
+        let function = if is_implicit && !can_cut(from, target) {
+            "__cast"
+        } else {
+            function
+        };
         let text = |text: String| Expr::Literal(ScalarValue::Utf8(Some(text)), None);
         let mut args = vec![expr, text(from.to_string()), text(target.to_string())];
         if let Some(zone) = &self.time_zone {
@@ -276,6 +319,16 @@ impl Coercer {
     }
 }
 
+/// Fails if the expression is a literal on which the cast `function` fails.
+fn check_literal(function: &str, expr: &Expr, from: &LogicalType, to: &LogicalType) -> Result<()> {
+    if let (Expr::Literal(value, _), Some(casting)) = (expr, Casting::of(function))
+        && casting.can_fail(from, to)
+    {
+        casting.cast(&value.to_array()?, from, to)?;
+    }
+    Ok(())
+}
+
 fn function_call(name: &str, args: Vec<Expr>) -> Result<Expr> {
     match functions::lookup(name) {
         Some(func) => Ok(Expr::ScalarFunction(ScalarFunction { func, args })),
@@ -295,7 +348,7 @@ fn is_written(expr: &Expr) -> bool {
     match expr {
         Expr::Literal(..) => true,
         Expr::Cast(cast) => is_written(&cast.expr),
-        Expr::ScalarFunction(call) => call.name() == "__cast" && call.args.iter().all(is_written),
+        Expr::ScalarFunction(call) => is_cast(call.name()) && call.args.iter().all(is_written),
         _ => false,
     }
 }

@@ -8,10 +8,11 @@ use datafusion_expr::{Expr, Operator};
 use weir_dataflow::types::{LogicalField, LogicalType};
 
 use super::types::{
-    STRING, check_order, common_type, comparison_type, is_numeric, is_temporal, is_text,
+    STRING, check_order, common_type, comparison_type, is_exact, is_numeric, is_temporal, is_text,
 };
 use super::{
-    AS_FLOAT, Coercer, annotated, binary, function_call, is_written, literal, plain_cast, type_of,
+    AS_FLOAT, Coercer, IMPLICIT, annotated, binary, check_literal, function_call, is_written,
+    literal, plain_cast, type_of,
 };
 use crate::cast::is_plain_widening;
 use crate::error::{ExprError, Result};
@@ -40,16 +41,17 @@ impl Coercer {
             Expr::Between(between) => self.between(between, schema),
             Expr::InList(list) => self.in_list(list, schema),
             Expr::Case(case) => self.case(case, schema),
-            Expr::Cast(cast) => self.explicit_cast("__cast", *cast.expr, &cast.field, schema),
-            Expr::TryCast(cast) => {
-                self.explicit_cast("__try_cast", *cast.expr, &cast.field, schema)
+            Expr::Cast(cast) if cast.field.name() == IMPLICIT => {
+                self.cast_node("__implicit_cast", *cast.expr, &cast.field, schema)
             }
+            Expr::Cast(cast) => self.cast_node("__cast", *cast.expr, &cast.field, schema),
+            Expr::TryCast(cast) => self.cast_node("__try_cast", *cast.expr, &cast.field, schema),
             Expr::ScalarFunction(call) => self.function(call, true, schema),
             other => Ok(other),
         }
     }
 
-    fn explicit_cast(
+    fn cast_node(
         &self,
         function: &str,
         expr: Expr,
@@ -64,8 +66,7 @@ impl Coercer {
         };
         let expr = self.cast_to_same_layout(expr, &target, schema)?;
         let from = type_of(&expr, schema)?.logical_type;
-        // What a failing cast does is the only difference between the two.
-        if function == "__cast" || from == target {
+        if function != "__try_cast" || from == target {
             if from == target && !matches!(expr, Expr::Literal(..)) {
                 return Ok(expr);
             }
@@ -161,6 +162,10 @@ impl Coercer {
                 // A text that is no timestamp has no format: Flink gives NULL.
                 LogicalType::Timestamp(_) if name == "DATE_FORMAT" => {
                     self.timestamp_of_text(arg, param, schema)
+                }
+                // Its result has whole seconds.
+                LogicalType::BigInt if name == "FROM_UNIXTIME" => {
+                    self.cast_by("__cast", arg, param, schema)
                 }
                 _ => self.cast_to(arg, param, schema),
             })
@@ -318,12 +323,23 @@ impl Coercer {
             .list
             .into_iter()
             .zip(types)
+            .filter(|(item, item_type)| !is_number_outside(item, item_type, &common))
             .map(|(item, item_type)| {
                 let stays_double = item_type == LogicalType::Double && !is_written(&item);
                 let annotation = (narrows && !stays_double).then_some(AS_FLOAT);
                 annotated(self.cast_to(item, &common, schema)?, annotation)
             })
             .collect::<Result<Vec<_>>>()?;
+        if items.is_empty() {
+            // FALSE, or NULL if the value is.
+            let unknown = Expr::Literal(ScalarValue::Boolean(None), None);
+            let found = binary(Expr::IsNull(expr), Operator::And, unknown);
+            return Ok(if list.negated {
+                Expr::Not(Box::new(found))
+            } else {
+                found
+            });
+        }
         Ok(Expr::InList(InList {
             expr,
             list: items,
@@ -384,6 +400,12 @@ fn in_type(value: &LogicalType, items: &[LogicalType]) -> Result<LogicalType> {
         comparison_type(&common, item)
             .ok_or_else(|| ExprError::Type(format!("IN cannot compare {common} with {item}")))
     })
+}
+
+/// Whether an item of IN is a literal string with a number that no value of an exact type equals, such as '2.5' for an INT.
+fn is_number_outside(item: &Expr, item_type: &LogicalType, common: &LogicalType) -> bool {
+    let fits = |to| check_literal("__implicit_cast", item, item_type, to).is_ok();
+    is_text(item_type) && is_exact(common) && !fits(common) && fits(&LogicalType::Double)
 }
 
 /// DataFusion gives a CASE the Arrow type of its branches; where that does not tell how a time is written, a cast that changes no value does.

@@ -88,7 +88,11 @@ fn operators_as_in_flink() {
             T::Boolean,
         ),
         ("10".into(), Gt, 9.into(), "TRUE", T::Boolean),
-        ("7.9".into(), Gt, 7.into(), "FALSE", T::Boolean),
+        ("7.9".into(), Gt, 7.into(), "TRUE", T::Boolean),
+        ("7.9".into(), LtEq, 7.into(), "FALSE", T::Boolean),
+        ("-0.5".into(), Lt, 0.into(), "TRUE", T::Boolean),
+        (0.into(), LtEq, "-0.5".into(), "FALSE", T::Boolean),
+        (dec("7.9", 2, 1), Gt, "7.86".into(), "TRUE", T::Boolean),
         (dec("7.0", 2, 1), Lt, "7.9".into(), "TRUE", T::Boolean),
         (
             null(T::Int),
@@ -128,7 +132,7 @@ fn operands_that_do_not_fit_are_refused() {
 }
 
 #[test]
-fn casts_as_in_flink() {
+fn casts_convert_or_fail() {
     let cases: Vec<(Arg, T, &str)> = vec![
         (1.5.into(), STRING, "1.5"),
         (1e10.into(), STRING, "1.0E10"),
@@ -173,22 +177,15 @@ fn casts_as_in_flink() {
             "2020-01-02 03:04:05.678",
         ),
         ("2020-01-02".into(), T::Timestamp(0), "2020-01-02 00:00:00"),
-        ("2021-02-30".into(), T::Timestamp(0), "2021-02-28 00:00:00"),
         (
             "2021-02-28 24:00:00".into(),
             T::Timestamp(0),
             "2021-03-01 00:00:00",
         ),
-        (300.into(), T::TinyInt, "44"),
-        (3_000_000_000i64.into(), T::Int, "-1294967296"),
         (3.99.into(), T::Int, "3"),
         ((-3.99).into(), T::BigInt, "-3"),
-        (1e20.into(), T::Int, "2147483647"),
-        (1e20.into(), T::TinyInt, "-1"),
-        (f64::NAN.into(), T::Int, "0"),
         (dec("1.99", 3, 2), T::Int, "1"),
         (dec("1.95", 3, 2), T::Decimal(3, 1), "2.0"),
-        (dec("99.9", 3, 1), T::Decimal(2, 0), "NULL"),
         (5.into(), T::Decimal(5, 2), "5.00"),
         (0.1.into(), T::Decimal(5, 2), "0.10"),
         (of("0.1", T::Float), T::Decimal(10, 9), "0.100000000"),
@@ -210,6 +207,13 @@ fn casts_as_in_flink() {
             ts("2020-01-02 03:04:05.678"),
             T::TimestampLtz(6),
             "2020-01-02 03:04:05.678000",
+        ),
+        ("true ".into(), T::Boolean, "TRUE"),
+        (ts("1965-05-10 14:30:00"), T::Date, "1965-05-10"),
+        (
+            ts("1969-12-31 23:59:59.999"),
+            T::Timestamp(0),
+            "1969-12-31 23:59:59",
         ),
         (null(T::Int), STRING, "NULL"),
         (5.into(), T::BigInt, "5"),
@@ -236,7 +240,6 @@ fn casts_as_in_flink() {
         (months(3), T::Int),
         ("maybe".into(), T::Boolean),
         ("on".into(), T::Boolean),
-        ("true ".into(), T::Boolean),
         (1.into(), T::Date),
         (true.into(), T::Date),
     ] {
@@ -246,14 +249,72 @@ fn casts_as_in_flink() {
 }
 
 #[test]
-fn try_cast_gives_null() {
-    let args = args!["abc"];
-    let field = Arc::new(LogicalField::nullable(T::Int).to_field("cast"));
-    let expr = Expr::TryCast(TryCast::new_from_field(
-        Box::new(operand(&args, 0, true)),
-        field,
-    ));
-    assert_eq!(run(expr, &args), Ok(("NULL".to_owned(), T::Int)));
+fn a_value_that_does_not_fit_fails_cast_and_is_null_in_try_cast() {
+    let range = "out of range";
+    for (arg, to, cause) in [
+        (Arg::from("abc"), T::Int, "invalid values"),
+        ("2021-02-30".into(), T::Timestamp(0), "invalid values"),
+        ("1e39".into(), T::Float, range),
+        (300.into(), T::TinyInt, range),
+        (3_000_000_000i64.into(), T::Int, range),
+        (1e20.into(), T::BigInt, range),
+        (1e39.into(), T::Float, range),
+        (f64::NAN.into(), T::Int, range),
+        (f64::INFINITY.into(), T::Decimal(38, 0), range),
+        (dec("99.9", 3, 1), T::Decimal(2, 0), range),
+        (dec("18446744073709551617", 20, 0), T::BigInt, range),
+        (date("9999-12-31"), T::Timestamp(9), range),
+        (b"\xff".as_slice().into(), STRING, "UTF-8"),
+    ] {
+        let error = cast(arg.clone(), to.clone()).unwrap_err();
+        assert!(error.contains(cause), "{error}");
+        let args = vec![arg];
+        let field = Arc::new(LogicalField::nullable(to.clone()).to_field("cast"));
+        let value = Box::new(operand(&args, 0, true));
+        let expr = Expr::TryCast(TryCast::new_from_field(value, field));
+        assert_eq!(run(expr, &args), Ok(("NULL".to_owned(), to)));
+    }
+}
+
+#[test]
+fn an_implicit_cast_pads_and_rounds_but_never_cuts() {
+    for (arg, to, expected) in [
+        (Arg::from("user1"), T::VarChar(4), Some("user1")),
+        ("user1".into(), T::Char(4), Some("user1")),
+        ("ab".into(), T::Char(4), Some("ab  ")),
+        (b"abc".as_slice().into(), T::Binary(2), Some("abc")),
+        (b"a".as_slice().into(), T::Binary(2), Some("a\0")),
+        (dec("1.25", 3, 2), T::Decimal(2, 1), Some("1.3")),
+        (dec("2.0", 2, 1), T::Int, Some("2")),
+        (dec("2.5", 2, 1), T::Int, None),
+        (2.5.into(), T::Int, None),
+        ("2.5".into(), T::Int, None),
+    ] {
+        let args = vec![arg];
+        let cast = super::implicit(operand(&args, 0, true), &LogicalField::nullable(to));
+        match run(cast, &args) {
+            Ok((text, _)) => assert_eq!(Some(text.as_str()), expected),
+            Err(error) => assert!(
+                expected.is_none() && error.contains("losing digits"),
+                "{error}"
+            ),
+        }
+    }
+}
+
+#[test]
+fn a_nested_cast_ignores_the_elements_of_other_rows() {
+    use arrow::array::{Array, ArrayRef, ListArray};
+    use arrow::datatypes::Int64Type;
+
+    use crate::cast::{OnError, cast_array};
+    let rows = [Some([Some(1)]), Some([Some(i64::MAX)]), None];
+    let lists: ArrayRef = Arc::new(ListArray::from_iter_primitive::<Int64Type, _, _>(rows));
+    let [from, to] = [T::BigInt, T::Int].map(|of| T::Array(Box::new(LogicalField::nullable(of))));
+    assert!(cast_array(&lists, &from, &to, OnError::Fail).is_err());
+    assert!(cast_array(&lists.slice(0, 1), &from, &to, OnError::Fail).is_ok());
+    let tried = cast_array(&lists, &from, &to, OnError::Null).unwrap();
+    assert_eq!([0, 1, 2].map(|row| tried.is_null(row)), [false, true, true]);
 }
 
 #[test]

@@ -294,8 +294,7 @@ pub fn comparison_type(left: &LogicalType, right: &LogicalType) -> Option<Logica
     }
 }
 
-/// The type in which Flink puts a string and a number in order (`<`, `>`, BETWEEN): the number's, with room for a BIGINT. So
-/// `'7.9' > 7` is FALSE, and `'7.9' > 7.0` TRUE.
+/// The type in which Flink puts a string and a number in order (`<`, `>`, BETWEEN): the number's, with room for a BIGINT.
 pub fn order_type(left: &LogicalType, right: &LogicalType) -> Option<LogicalType> {
     match (left, right) {
         (text, number) | (number, text) if is_text(text) && is_numeric(number) => {

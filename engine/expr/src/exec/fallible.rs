@@ -6,6 +6,7 @@ use datafusion_common::ScalarValue;
 use super::Expr;
 use super::build::{literal, literal_text};
 use super::float::is_float;
+use crate::cast;
 use crate::functions::Function;
 use crate::value::regex::may_backtrack;
 
@@ -14,10 +15,7 @@ pub(super) fn call(function: &Function, arguments: &[Expr], result: &DataType) -
     let says_error = || (2..arguments.len()).any(|index| text(index) == Some("ERROR"));
     match function.sql_name() {
         "__divide" | "MOD" => !is_float(result) && !arguments.get(1).is_some_and(is_not_zero),
-        "__cast" => {
-            let is_parsed = |from: &str| from.contains("CHAR") || from.contains("STRING");
-            result.is_nested() || (*result != DataType::Utf8 && text(1).is_none_or(is_parsed))
-        }
+        name if cast::is_cast(name) => cast::can_fail(name, text(1), text(2)),
         "JSON_VALUE" => *result != DataType::Utf8 || says_error(),
         "JSON_QUERY" | "JSON_EXISTS" => says_error(),
         "INSTR" => arguments.len() > 3,

@@ -6,6 +6,7 @@ use datafusion_physical_expr::expressions::{BinaryExpr, CastExpr, Column};
 
 use super::build::{literal, literal_text};
 use super::{Expr, Kind, Node, can_fail, case, fallible, function_name};
+use crate::cast::is_cast;
 use crate::coerce::is_annotation;
 
 /// Why a call can fail.
@@ -77,7 +78,9 @@ fn risk(node: &Node) -> Option<Risk> {
         chosen.any(|argument| literal(argument).is_none())
     };
     let is_risky = match function.sql_name() {
-        "__cast" => return (strings(text(1)?) > strings(text(2)?)).then_some(Risk::Conversion),
+        name if is_cast(name) => {
+            return (strings(text(1)?) > strings(text(2)?)).then_some(Risk::Conversion);
+        }
         "__divide" | "MOD" => return Some(Risk::Division),
         "__json_objectagg" => return Some(Risk::ObjectKeys),
         "JSON_VALUE" | "JSON_QUERY" | "JSON_EXISTS" if says_error => {
@@ -105,7 +108,7 @@ fn strings(sql_type: &str) -> usize {
 /// Without the conversions around it.
 fn plain(mut expr: &Expr) -> &Expr {
     while (expr.downcast_ref::<CastExpr>().is_some()
-        || function_name(expr).is_some_and(|name| name == "__cast" || is_annotation(name)))
+        || function_name(expr).is_some_and(|name| is_cast(name) || is_annotation(name)))
         && let Some(inner) = expr.children().first()
     {
         expr = inner;

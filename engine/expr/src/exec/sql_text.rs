@@ -8,6 +8,7 @@ use datafusion_physical_expr::expressions::{
 
 use super::build::{literal, literal_text};
 use super::{Expr, Kind, Node};
+use crate::cast::is_cast;
 use crate::error::{SHOWN_CHARS, shortened};
 
 /// Longer strings are cut off, so that the other operands still fit into the message.
@@ -33,7 +34,7 @@ fn call(name: &str, arguments: &[Expr]) -> String {
     }
     let name_of = |argument| literal_text(argument).unwrap_or_default();
     match (name, arguments) {
-        ("__cast" | "__legacy_cast", [value, _, to, ..]) => {
+        (_, [value, _, to, ..]) if is_cast(name) || name == "__legacy_cast" => {
             format!("CAST({} AS {})", text(value), name_of(to))
         }
         ("__try_cast", [value, _, to, ..]) => {

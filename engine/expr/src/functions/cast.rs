@@ -1,4 +1,4 @@
-//! `__cast(value, from, to[, zone])` and `__try_cast`: the types stand as SQL text, since an expression that travels loses what Arrow
+//! `__cast(value, from, to[, zone])` and its variants: the types stand as SQL text, since an expression that travels loses what Arrow
 //! does not know of a type.
 
 use arrow::array::ArrayRef;
@@ -8,26 +8,28 @@ use weir_dataflow::types::LogicalType;
 use super::call::Call;
 use super::function::Function;
 use super::params::{Argument, Param, Returns};
-use crate::cast::{Casting, OnError};
+use crate::cast::Casting;
 use crate::type_text;
 use crate::value::zone::Zone;
 
 const PARAMS: &[Param] = &[Param::Any, Param::Text, Param::Text, Param::Text];
 
 pub(super) fn functions() -> Vec<Function> {
+    macro_rules! named {
+        ($name:literal) => {
+            Function::new($name, PARAMS, Returns::Rule(target), |call| {
+                cast(call, $name)
+            })
+            .optional(1)
+        };
+    }
     vec![
-        Function::new("__cast", PARAMS, Returns::Rule(target), |call| {
-            cast(call, OnError::Fail, false)
-        })
-        .optional(1),
-        Function::new("__try_cast", PARAMS, Returns::Rule(target), |call| {
-            cast(call, OnError::Null, false)
-        })
-        .optional(1),
-        Function::new("__legacy_cast", PARAMS, Returns::Rule(target), |call| {
-            cast(call, OnError::Null, true)
-        })
-        .optional(1),
+        named!("__cast"),
+        named!("__try_cast"),
+        named!("__legacy_cast"),
+        named!("__implicit_cast"),
+        named!("__floor_cast"),
+        named!("__ceiling_cast"),
     ]
 }
 
@@ -38,7 +40,7 @@ fn target(arguments: &[Argument]) -> Result<LogicalType> {
     }
 }
 
-fn cast(call: &Call, on_error: OnError, legacy: bool) -> Result<ArrayRef> {
+fn cast(call: &Call, function: &str) -> Result<ArrayRef> {
     let parse = |index: usize| {
         let text = call.literal(index)?;
         type_text::parse(text).ok_or_else(|| internal_datafusion_err!("unknown type '{text}'"))
@@ -48,12 +50,9 @@ fn cast(call: &Call, on_error: OnError, legacy: bool) -> Result<ArrayRef> {
         4.. => zone(call.literal(3)?)?,
         _ => Zone::Utc,
     };
-    let casting = Casting {
-        on_error,
-        zone,
-        legacy,
-    };
-    casting.cast(&call.array(0)?, &from, &to)
+    let casting = Casting::of(function)
+        .ok_or_else(|| internal_datafusion_err!("{function} is not a cast"))?;
+    Casting { zone, ..casting }.cast(&call.array(0)?, &from, &to)
 }
 
 /// A time zone by its name.

@@ -10,6 +10,7 @@ use arrow::datatypes::{
 };
 use datafusion_common::{Result, exec_err, plan_err};
 use rand::RngExt;
+use weir_common::convert;
 use weir_dataflow::types::LogicalType;
 
 use super::call::{Call, numbers, try_numbers};
@@ -335,7 +336,7 @@ fn round_double(value: f64, digits: i32, rounding: Rounding) -> f64 {
     let mut text = String::with_capacity(32);
     floating::write_f64(&mut text, value);
     const SCALE: i8 = 18;
-    let Some(unscaled) = decimal::parse(&text, 38, SCALE).flatten() else {
+    let Ok(unscaled) = convert::decimal(&text, 38, SCALE, convert::Rounding::HalfUp) else {
         return value;
     };
     if digits >= i32::from(SCALE) {

@@ -445,7 +445,7 @@ fn is_decimal(call: &Call) -> Result<ArrayRef> {
     booleans(call.rows, |row| {
         Some(
             text.get(row)
-                .is_some_and(|text| crate::value::floating::parse(text).is_some()),
+                .is_some_and(|text| weir_common::convert::float::<f64>(text).is_ok()),
         )
     })
 }

@@ -2,6 +2,7 @@
 
 use std::fmt::Write;
 
+use weir_common::calendar::checked_days;
 pub(crate) use weir_common::calendar::{civil, days, days_in_month};
 
 use super::digits;
@@ -176,8 +177,7 @@ pub(crate) fn parse_date(text: &str) -> Option<i64> {
             day = reader.number(1, 2)? as u32;
         }
     }
-    let valid = (1..=12).contains(&month) && (1..=days_in_month(year, month)).contains(&day);
-    (valid && reader.rest.is_empty()).then(|| days(year, month, day))
+    checked_days(year, month, day).filter(|_| reader.rest.is_empty())
 }
 
 /// Reads "12:34:56.789", also with the seconds or the minutes missing; nanoseconds of the day.
@@ -186,8 +186,7 @@ pub(crate) fn parse_time(text: &str) -> Option<i64> {
     (nanos < NANOS_PER_DAY).then_some(nanos)
 }
 
-/// Reads a date, or a date, a blank and a time, each with all its parts: "2024-2-9 1:02:03.4". A day behind the end of its month is the last one
-/// of it, and 24:00:00 the start of the next day, as Java's `DateTimeFormatter` has it unless it is told to be strict.
+/// Reads a date, or a date, a blank and a time, each with all its parts: "2024-2-9 1:02:03.4". 24:00:00 is the start of the next day.
 pub(crate) fn parse_timestamp(text: &str) -> Option<Point> {
     let mut reader = Digits::new(text);
     let year = reader.number(4, 4)?;
@@ -197,10 +196,7 @@ pub(crate) fn parse_timestamp(text: &str) -> Option<Point> {
     } else {
         0
     };
-    if !(1..=12).contains(&month) || !(1..=31).contains(&day) || !reader.rest.is_empty() {
-        return None;
-    }
-    let day = days(year, month, day.min(days_in_month(year, month)));
+    let day = checked_days(year, month, day).filter(|_| reader.rest.is_empty())?;
     Some(Point {
         day: day + nanos / NANOS_PER_DAY,
         nanos: nanos % NANOS_PER_DAY,
@@ -316,8 +312,7 @@ mod tests {
                 nanos: 3_720_000_000_000,
             })
         );
-        let end = parse_timestamp("2023-02-30").unwrap();
-        assert_eq!(end.day, days(2023, 2, 28));
+        assert_eq!(parse_timestamp("2023-02-29"), None);
         for text in ["2024-01-01T01:02:03", "2024-01-01 01:02", "2024-01-32"] {
             assert_eq!(parse_timestamp(text), None, "{text}");
         }

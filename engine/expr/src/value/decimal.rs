@@ -166,59 +166,6 @@ fn wide_half_up(value: i256, divisor: i256) -> Option<i128> {
     quotient.to_i128()
 }
 
-/// Reads a decimal text ("-12.5", "1e3"); `None` if it is none, `Some(None)` if it does not fit.
-pub(crate) fn parse(text: &str, precision: u8, scale: i8) -> Option<Option<i128>> {
-    let (mantissa, exponent) = match text.find(['e', 'E']) {
-        Some(at) => (&text[..at], text[at + 1..].parse::<i32>().ok()?),
-        None => (text, 0),
-    };
-    let (negative, digits) = match mantissa.as_bytes().first()? {
-        b'-' => (true, &mantissa[1..]),
-        b'+' => (false, &mantissa[1..]),
-        _ => (false, mantissa),
-    };
-    let (whole, fraction) = digits.split_once('.').unwrap_or((digits, ""));
-    if whole.is_empty() && fraction.is_empty() {
-        return None;
-    }
-    // Digits beyond the target's last one only round, so one of them is enough.
-    let keep = i64::from(scale) + i64::from(exponent) + whole.len() as i64;
-    let mut value: i128 = 0;
-    let mut next = None;
-    let mut overflow = false;
-    let mut used = 0i64;
-    for byte in whole.bytes().chain(fraction.bytes()) {
-        if !byte.is_ascii_digit() {
-            return None;
-        }
-        let digit = i128::from(byte - b'0');
-        if used < keep {
-            match value.checked_mul(10).and_then(|v| v.checked_add(digit)) {
-                Some(longer) => value = longer,
-                None => overflow = true,
-            }
-        } else if used == keep {
-            next = Some(digit);
-        }
-        used += 1;
-    }
-    if overflow {
-        return Some(None);
-    }
-    if used < keep && value != 0 {
-        let missing = pow10(i32::try_from(keep - used).ok()?);
-        match missing.and_then(|power| value.checked_mul(power)) {
-            Some(longer) => value = longer,
-            None => return Some(None),
-        }
-    }
-    if next.is_some_and(|digit| digit >= 5) {
-        value += 1;
-    }
-    let value = if negative { -value } else { value };
-    Some(fits(value, precision).then_some(value))
-}
-
 /// Writes a plain decimal: "-0.05", never an exponent.
 pub(crate) fn write(out: &mut impl Write, value: i128, scale: i8) {
     let magnitude = value.unsigned_abs();
@@ -347,21 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn reads_and_writes() {
-        for (text, precision, scale, expected) in [
-            ("12.345", 10, 2, Some(Some(1235))),
-            ("-12.345", 10, 2, Some(Some(-1235))),
-            ("1e3", 10, 1, Some(Some(10000))),
-            ("1.5E-2", 10, 3, Some(Some(15))),
-            (".5", 3, 1, Some(Some(5))),
-            ("123", 2, 0, Some(None)),
-            ("0.0004", 10, 3, Some(Some(0))),
-            ("", 10, 0, None),
-            ("1.2.3", 10, 0, None),
-            ("abc", 10, 0, None),
-        ] {
-            assert_eq!(parse(text, precision, scale), expected, "{text}");
-        }
+    fn writes_without_an_exponent() {
         let text = |value, scale| {
             let mut out = String::new();
             write(&mut out, value, scale);
@@ -392,6 +325,7 @@ mod tests {
     #[test]
     fn shortcuts_for_small_numbers_agree_with_wide_arithmetic() {
         use rand::{RngExt, SeedableRng};
+        use weir_common::convert::{Rounding, decimal};
         let mut random = rand::rngs::SmallRng::seed_from_u64(1);
         for _ in 0..5000 {
             let [a, b] = [(); 2].map(|()| random.random::<i128>() >> random.random_range(2..128));
@@ -403,7 +337,7 @@ mod tests {
             let scale = random.random_range(0..24);
             let mut text = String::new();
             write(&mut text, a, scale);
-            assert_eq!(parse(&text, 38, scale), Some(Some(a)), "{text}");
+            assert_eq!(decimal(&text, 38, scale, Rounding::Exact), Ok(a), "{text}");
             assert_eq!(java_text(&text).map(Cow::into_owned), rewritten(&text));
         }
     }

@@ -1,4 +1,4 @@
-//! FLOAT and DOUBLE as texts, as Java's `Double.toString` and `Double.parseDouble` have them.
+//! FLOAT and DOUBLE as texts, as Java's `Double.toString` has them.
 
 use std::fmt::Write;
 
@@ -71,31 +71,6 @@ fn write_digits(out: &mut impl Write, scientific: &str) {
     }
 }
 
-/// Reads what Java reads: surrounding blanks, "NaN", "Infinity", a trailing d or f.
-pub(crate) fn parse(text: &str) -> Option<f64> {
-    let text = text.trim();
-    match text.trim_start_matches(['+', '-']) {
-        "NaN" => return Some(f64::NAN),
-        "Infinity" => {
-            let negative = text.starts_with('-');
-            return Some(if negative {
-                f64::NEG_INFINITY
-            } else {
-                f64::INFINITY
-            });
-        }
-        _ => {}
-    }
-    let digits = text.strip_suffix(['d', 'D', 'f', 'F']).unwrap_or(text);
-    let numeric = digits
-        .bytes()
-        .all(|b| b.is_ascii_digit() || matches!(b, b'+' | b'-' | b'.' | b'e' | b'E'));
-    if !numeric {
-        return None;
-    }
-    digits.parse().ok()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -124,17 +99,6 @@ mod tests {
         let mut out = String::new();
         write_f32(&mut out, 0.1);
         assert_eq!(out, "0.1");
-    }
-
-    #[test]
-    fn reads_as_java() {
-        assert_eq!(parse(" 1.5 "), Some(1.5));
-        assert_eq!(parse("1e3"), Some(1000.0));
-        assert_eq!(parse("2d"), Some(2.0));
-        assert_eq!(parse("-Infinity"), Some(f64::NEG_INFINITY));
-        assert_eq!(parse("inf"), None);
-        assert_eq!(parse("x"), None);
-        assert_eq!(parse(""), None);
     }
 
     #[test]

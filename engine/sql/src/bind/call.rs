@@ -499,14 +499,13 @@ pub(super) fn gives_proctime(expr: &Expr) -> bool {
     matches!(expr, Expr::ScalarFunction(call) if call.func.name().eq_ignore_ascii_case("PROCTIME"))
 }
 
-/// A cast that Flink does by itself when a value goes into a column of another type.
+/// A cast that Flink does by itself when a value goes into a column of another type. It cuts nothing.
 pub(super) fn implicit_cast(
     context: &PlanContext<'_>,
     expr: Expr,
     target: &weir_dataflow::types::LogicalField,
     schema: &datafusion_common::DFSchema,
 ) -> Result<Expr> {
-    let field = std::sync::Arc::new(target.to_field("cast"));
-    let cast = Expr::Cast(datafusion_expr::Cast::new_from_field(Box::new(expr), field));
+    let cast = weir_expr::coerce::implicit(expr, target);
     coerce(context, cast, schema).map(|(expr, _)| expr)
 }

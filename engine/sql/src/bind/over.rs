@@ -7,7 +7,7 @@ use std::sync::Arc;
 use arrow::datatypes::DataType;
 use datafusion_common::tree_node::{Transformed, TreeNode};
 use datafusion_common::{Column as DfColumn, ScalarValue};
-use datafusion_expr::{Cast, Expr};
+use datafusion_expr::Expr;
 use sqlparser::ast::{
     DuplicateTreatment, Function, FunctionArg, FunctionArgExpr, FunctionArguments,
     NamedWindowDefinition, NullTreatment, Spanned, WindowSpec, WindowType,
@@ -401,9 +401,8 @@ fn type_call(call: &Call, before: &mut Before, typed: &Typed<'_>) -> Result<(Ove
         if let ("LAG" | "LEAD", [value]) = (call.function, types.as_slice())
             && converts_to(&field.logical_type, &value.logical_type)
         {
-            let target = LogicalField::nullable(value.logical_type.clone()).to_field("cast");
-            let cast = Cast::new_from_field(Box::new(argument.clone()), Arc::new(target));
-            (expr, field) = typed(&Expr::Cast(cast))?;
+            let target = LogicalField::nullable(value.logical_type.clone());
+            (expr, field) = typed(&weir_expr::coerce::implicit(argument.clone(), &target))?;
         }
         types.push(field.clone());
         arguments.push(before.add((expr, field)));

@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 
 use datafusion_common::ScalarValue;
-use datafusion_expr::Expr;
-use weir_common::settings::UPSERT_MATERIALIZE;
+use datafusion_expr::{Cast, Expr};
+use weir_common::settings::{TYPE_LENGTH_ENFORCER, UPSERT_MATERIALIZE};
 use weir_connectors_api::Accepts;
 use weir_dataflow::types::{LogicalField, LogicalType};
 use weir_proto::v1::Jar;
 use weir_proto::v1::sink::NestedEnforcer;
 
 use super::call::implicit_cast;
-use super::expr::Analyzer;
+use super::expr::{Analyzer, coerce};
 use super::java::table;
 use super::nested_enforcer::with_nulls;
 use super::scan;
@@ -340,6 +340,15 @@ fn cast(
         return Ok(input_ref(source));
     }
     let target = LogicalField::nullable(wanted.logical_type.clone());
+    // The sink would cut too, but the operators ahead of it must see the keys that are written.
+    if wanted.logical_type.to_arrow() == given.logical_type.to_arrow()
+        && !wanted.logical_type.to_arrow().is_nested()
+        && context.options.value(&TYPE_LENGTH_ENFORCER) == "TRIM_PAD"
+    {
+        let cast =
+            Cast::new_from_field(Box::new(input_ref(source)), target.to_field("cast").into());
+        return coerce(context, Expr::Cast(cast), schema).map(|(expr, _)| expr);
+    }
     implicit_cast(context, input_ref(source), &target, schema)
 }
 

@@ -9,6 +9,7 @@ use datafusion_common::ScalarValue;
 use datafusion_common::metadata::FieldMetadata;
 use datafusion_common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
 use datafusion_expr::{BinaryExpr, Case, Expr, Operator};
+use weir_expr::cast;
 
 use super::expr::{conjunction, conjuncts, is_cheap};
 use super::inputs::{all_inputs, replace_inputs};
@@ -42,7 +43,9 @@ pub(crate) fn can_fail(expr: &Expr) -> bool {
             }
             Expr::ScalarFunction(call) => match (call.func.name(), call.args.as_slice()) {
                 ("__divide" | "MOD", [_, divisor, ..]) => varies(divisor),
-                ("__cast", [_, from, to, ..]) => names_text_type(from) && !names_text_type(to),
+                (name, [_, from, to, ..]) if cast::is_cast(name) => {
+                    cast::can_fail(name, literal_text(from), literal_text(to))
+                }
                 (name, _) => FALLIBLE.contains(&name) || python::as_call(node).is_some(),
             },
             _ => false,
@@ -51,9 +54,8 @@ pub(crate) fn can_fail(expr: &Expr) -> bool {
     found.unwrap_or(true)
 }
 
-fn names_text_type(argument: &Expr) -> bool {
-    matches!(argument, Expr::Literal(ScalarValue::Utf8(Some(name)), _)
-        if name.contains("CHAR") || name.contains("STRING"))
+fn literal_text(argument: &Expr) -> Option<&str> {
+    argument.as_literal()?.try_as_str()?
 }
 
 /// `CASE WHEN guard THEN then ELSE otherwise END`, marked as a copy.

@@ -154,11 +154,10 @@ pub(crate) fn preserved_column(mut expr: &Expr) -> Option<usize> {
             // Casts that may lose something are functions, except for those from BIGINT to DOUBLE.
             Expr::Cast(cast) if !cast.field.data_type().is_floating() => &cast.expr,
             Expr::ScalarFunction(call) => match (call.name(), call.args.as_slice()) {
-                ("__cast" | "__try_cast" | "__legacy_cast", [value, from, to, ..])
-                    if is_injective(&named_type(from)?, &named_type(to)?) =>
-                {
-                    value
-                }
+                (
+                    "__cast" | "__implicit_cast" | "__try_cast" | "__legacy_cast",
+                    [value, from, to, ..],
+                ) if is_injective(&named_type(from)?, &named_type(to)?) => value,
                 _ => return None,
             },
             _ => return as_input_ref(expr),

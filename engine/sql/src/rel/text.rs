@@ -8,6 +8,7 @@ use datafusion_expr::{BinaryExpr, Expr, Operator};
 use weir_dataflow::agg::LAST_ROW;
 use weir_dataflow::types::LogicalField;
 use weir_dataflow::variant::is_variant;
+use weir_expr::cast::is_cast;
 use weir_expr::coerce::is_annotation;
 
 use super::expr::FIELD_ACCESS;
@@ -172,6 +173,11 @@ impl Printer<'_> {
         if let ("__variant_field" | "__variant_element", [value, index]) = (function, arguments) {
             return format!("{}[{}]", self.operand(value), self.print(index));
         }
+        let function = if is_cast(function) {
+            "__cast"
+        } else {
+            function
+        };
         if let (
             "__cast" | "__try_cast" | "__legacy_cast",
             [value, _, Expr::Literal(ScalarValue::Utf8(Some(to)), _), ..],

@@ -10,14 +10,14 @@ use rand::rngs::SmallRng;
 use weir_connectors_api::OptionReader;
 use weir_connectors_formats::column::{Column, Values};
 use weir_connectors_formats::parse::TimestampStandard;
-use weir_connectors_formats::scalar::{self, Scalar, ScalarRules};
+use weir_connectors_formats::scalar::{self, Scalar, ScalarRules, Tolerance};
 use weir_dataflow::{Error, Result};
 
 use expression::Expression;
 
 const RULES: ScalarRules = ScalarRules {
     timestamps: TimestampStandard::Sql,
-    lossless: false,
+    tolerance: Tolerance::Rounding,
     lenient_dates: true,
 };
 /// Values that are tried when a table is described, so that one that does not fit its column shows before the job runs.
