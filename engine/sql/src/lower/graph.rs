@@ -2,6 +2,7 @@
 
 use weir_dataflow::schema::decode_schema;
 use weir_dataflow::variant;
+use weir_expr::cast::IMPLICIT_CASTS;
 use weir_proto::v1::operator::Kind;
 use weir_proto::v1::{self, Partitioning};
 
@@ -50,7 +51,10 @@ pub(crate) fn format_version(nodes: &[Node]) -> u32 {
         Kind::Unnest(spec) => spec.condition.is_some(),
         _ => false,
     };
-    if nodes.iter().any(needs_version_4) {
+    let needs_version_5 = |node: &Node| calls_any(&node.kind, &IMPLICIT_CASTS);
+    if nodes.iter().any(needs_version_5) {
+        5
+    } else if nodes.iter().any(needs_version_4) {
         4
     } else if nodes.iter().any(needs_version_3) || rel::operator::dead_letter_sink(nodes).is_some()
     {
@@ -58,6 +62,14 @@ pub(crate) fn format_version(nodes: &[Node]) -> u32 {
     } else {
         weir_proto::BASE_JOB_GRAPH_VERSION
     }
+}
+
+/// Whether an expression anywhere in the operator may call one of the functions. Calls are stored by name.
+fn calls_any(kind: &Kind, functions: &[&str]) -> bool {
+    let mut encoded = Vec::new();
+    kind.encode(&mut encoded);
+    let encoded = String::from_utf8_lossy(&encoded);
+    functions.iter().any(|function| encoded.contains(function))
 }
 
 /// Older task managers would take a VARIANT for a ROW.
