@@ -39,6 +39,8 @@ pub(crate) struct Definition {
     pub doubt: Option<Doubt>,
     /// A digest of the types of its arithmetic since the last stage; 0 if there is none. Integers affect only its upper half.
     pub arithmetic: u64,
+    /// Counts its casts to strings of limited length since the last stage: in the lower half those that cut, in the upper one the implicit ones.
+    pub cuts: u64,
     /// The user-defined functions that it depends on.
     pub functions: Fingerprints,
     /// Its type, if it is a number. The nodes of operators do not name theirs.
@@ -248,6 +250,10 @@ fn derived(operands: &[Definition], format: impl Fn(&[&str]) -> String) -> Defin
             .iter()
             .map(|operand| operand.arithmetic)
             .fold(0, u64::wrapping_add),
+        cuts: operands
+            .iter()
+            .map(|operand| operand.cuts)
+            .fold(0, u64::wrapping_add),
         functions: operands
             .iter()
             .flat_map(|operand| operand.functions.clone())
@@ -412,7 +418,12 @@ fn case_of(case: &Case, operands: &[Definition]) -> Definition {
 }
 
 fn function_call(function: &str, operands: Vec<Definition>) -> Definition {
-    // Snapshots of earlier releases do not tell implicit casts from explicit ones.
+    // The texts of earlier releases do not tell implicit casts from explicit ones.
+    let cut = if function == "__implicit_cast" {
+        1 << u32::BITS
+    } else {
+        1
+    };
     let function = if weir_expr::cast::is_cast(function) {
         "__cast"
     } else {
@@ -433,6 +444,9 @@ fn function_call(function: &str, operands: Vec<Definition>) -> Definition {
         ("ROW", _) => plain().with_fields(operands.clone()),
         ("__cast" | "__try_cast", [value, from, to, zone @ ..]) => Definition {
             literal: plain().literal,
+            cuts: value
+                .cuts
+                .wrapping_add(if has_length(to.text()) { cut } else { 0 }),
             ..cast(value, from.text(), to, zone)
         },
         ("__field", [row, name]) => match field_of(row, name.text()) {
@@ -444,6 +458,10 @@ fn function_call(function: &str, operands: Vec<Definition>) -> Definition {
         },
         _ => plain(),
     }
+}
+
+fn has_length(sql_type: &str) -> bool {
+    sql_type.contains("CHAR(") || sql_type.contains("BINARY(")
 }
 
 /// The source type is left out, so that a column can be widened.

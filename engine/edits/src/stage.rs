@@ -166,6 +166,7 @@ impl Input {
         let mut columns = self.columns.clone();
         for column in &mut columns {
             column.arithmetic = 0;
+            column.cuts = 0;
         }
         let Some(packed) = &self.packed else {
             return columns;

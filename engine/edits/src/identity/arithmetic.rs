@@ -1,5 +1,5 @@
 //! Records the types in which a stage's input is computed. A definition leaves them out, so that columns can be widened, but
-//! `a * b` has another value as a BIGINT if it overflowed as an INT.
+//! `a * b` has another value as a BIGINT if it overflowed as an INT. It also leaves out whether a cast is explicit, and so cuts strings.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,11 +15,16 @@ pub(crate) fn entries(stage: &Stage<'_>) -> BTreeMap<String, String> {
         .feeds()
         .flat_map(|(_, feed)| feed.columns.iter().chain(feed.selectors()));
     let mut found: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-    for value in of_feeds
-        .chain(&condition)
-        .filter(|value| value.arithmetic != 0)
-    {
-        found.entry(key(value)).or_default().insert(digest(value));
+    for value in of_feeds.chain(&condition) {
+        if value.arithmetic != 0 {
+            found.entry(key(value)).or_default().insert(digest(value));
+        }
+        if value.cuts != 0 {
+            found
+                .entry(cuts_key(value))
+                .or_default()
+                .insert(format!("{:x}", value.cuts));
+        }
     }
     found
         .into_iter()
@@ -48,6 +53,22 @@ pub(crate) fn difference(
     } else {
         differs_from(0).then_some(Cause::Overflow)
     }
+}
+
+/// Whether an explicit cast of the value has become implicit, or the reverse.
+pub(crate) fn cuts_differently(
+    value: &Definition,
+    old: &BTreeMap<String, String>,
+    new: &BTreeMap<String, String>,
+) -> bool {
+    let key = cuts_key(value);
+    old.get(&key)
+        .zip(new.get(&key))
+        .is_some_and(|(was, is)| was != is)
+}
+
+fn cuts_key(value: &Definition) -> String {
+    format!("cuts of {}", value.text())
 }
 
 fn key(value: &Definition) -> String {

@@ -6,7 +6,7 @@ use weir_layout::wording::plain;
 use weir_proto::v1;
 
 use crate::definition::{Cause, Definition, Doubt};
-use crate::identity::arithmetic::{difference, entries, join_condition};
+use crate::identity::arithmetic::{cuts_differently, difference, entries, join_condition};
 use crate::stage::Stage;
 
 pub(super) const OVERFLOW_REMAINS: &str =
@@ -21,6 +21,16 @@ pub(super) fn mark(
     // Unlike those of `new`, these have the table names of the snapshot.
     let own = entries(stage);
     let doubt = |value: &Definition| {
+        if cuts_differently(value, &old.definitions, &own) {
+            let reason = format!(
+                "{} cuts strings in only one of the versions",
+                plain(value.text())
+            );
+            return Some(Doubt {
+                reason: reason.into(),
+                cause: Cause::Redefinition,
+            });
+        }
         let cause = difference(value, &old.definitions, &own);
         worse(
             value.doubt.clone(),

@@ -499,3 +499,27 @@ fn retracted_values_that_are_rounded_differently_need_a_permission() {
         &[(insert, ("(10, 2)", "(12, 2)"), "allow-changed-expressions")],
     );
 }
+
+#[test]
+fn only_an_explicit_cast_cuts_a_key() {
+    let codes = "CREATE TABLE codes (k VARCHAR(4), n BIGINT, PRIMARY KEY (k) NOT ENFORCED) WITH ('connector' = 'upsert-kafka',
+                 'topic' = 'codes', 'properties.bootstrap.servers' = 'out:1', 'key.format' = 'json', 'value.format' = 'json');
+                 INSERT INTO codes SELECT code, COUNT(*) FROM sales GROUP BY code";
+    let cut = ("SELECT code", "SELECT CAST(code AS VARCHAR(4))");
+    check("refused", &[(codes, cut, "cuts strings")]);
+}
+
+#[test]
+fn dropping_fractions_only_lets_a_job_continue() {
+    let lossy = (
+        "'debezium-json'",
+        "'debezium-json', 'debezium-json.lossless' = 'false'",
+    );
+    check("exact", &[(BY_BUYER, lossy, "")]);
+    let lenient = (
+        "'debezium-json')",
+        "'debezium-json', 'debezium-json.ignore-parse-errors' = 'true')",
+    );
+    let lossy = ("'true')", "'true', 'debezium-json.lossless' = 'false')");
+    assert_ne!(verdict(BY_BUYER, &[lenient, lossy]), "exact");
+}
