@@ -11,7 +11,7 @@ use arrow::datatypes::{
 use arrow::error::ArrowError;
 use weir_common::convert::{self, Rounding};
 
-use super::{Misfit, Purpose, Rules, name_of, type_name};
+use super::{Misfit, Rules, name_of, type_name};
 use crate::parse;
 use crate::scalar::{Tolerance, is_finer};
 
