@@ -71,10 +71,42 @@ fn subquery_is_scanned_and_looked_up(database: &Database) {
     sql(&format!("{wrong} SELECT * FROM big;")).refuses(&["subquery in 'table-name'", "nothing"]);
 }
 
+fn values_are_read_right_or_refused(database: &Database) {
+    database.run("CREATE TABLE prices (flag SMALLINT, word VARCHAR(3), amount DECIMAL(10, 2))");
+    database.run("INSERT INTO prices VALUES (1, 'yes', 123456.78)");
+    let scan = |columns: &str, more: &str| {
+        let with = database.with("prices", more);
+        format!("CREATE TABLE prices ({columns}) {with}; SELECT * FROM prices;")
+    };
+    assert_eq!(rows(&scan("flag BOOLEAN, word BOOLEAN", "")), ["TRUE,TRUE"]);
+    let lossy = ", 'lossless' = 'false'";
+    sql(&scan("amount INT", "")).refuses(&["its fraction would be lost"]);
+    assert_eq!(rows(&scan("amount INT", lossy)), ["123456"]);
+    sql(&scan("amount DECIMAL(5, 2)", lossy)).refuses(&["out of range"]);
+}
+
+fn an_insert_leaves_lengths_to_the_database(database: &Database) {
+    database.run("CREATE TABLE codes (id VARCHAR(5) PRIMARY KEY)");
+    let insert = |values: &str| {
+        let with = database.with("codes", "");
+        sql(&format!(
+            "CREATE TABLE codes (id VARCHAR(4) PRIMARY KEY NOT ENFORCED) {with}; INSERT INTO codes VALUES {values};"
+        ))
+    };
+    insert("('user1'), ('user2')").fine();
+    insert("('user10')").refuses(&["too long"]);
+    assert_eq!(
+        database.run("SELECT id FROM codes ORDER BY id"),
+        "user1\nuser2\n"
+    );
+}
+
 fn statements_fit(database: &Database) {
     keys_sort_and_split_a_scan_in_any_case(database);
     fractional_types_fit_integer_columns(database);
     subquery_is_scanned_and_looked_up(database);
+    values_are_read_right_or_refused(database);
+    an_insert_leaves_lengths_to_the_database(database);
 }
 
 #[test]
