@@ -79,7 +79,7 @@ fn units_and_scales_are_converted_and_losses_are_errors() {
     for sample in ["types.parquet", "types.avro"] {
         assert_eq!(rows(&select(sample, columns, expressions)), [expected]);
         select(sample, "x INT", "*").refuses(&["field 'x'", "DOUBLE", "INT"]);
-        select(sample, "d DECIMAL(12, 1)", "*").refuses(&["field 'd'", "DECIMAL(10, 2)"]);
+        select(sample, "d DECIMAL(3, 2)", "*").refuses(&["field 'd'", "DECIMAL(10, 2)"]);
     }
     let id = r#"{"id":"00000000-0000-0000-0000-000000000001"}"#;
     assert_eq!(rows(&select("types.avro", "id STRING", "*")), [id]);
