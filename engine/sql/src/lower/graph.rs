@@ -51,7 +51,12 @@ pub(crate) fn format_version(nodes: &[Node]) -> u32 {
         Kind::Unnest(spec) => spec.condition.is_some(),
         _ => false,
     };
-    let needs_version_5 = |node: &Node| calls_any(&node.kind, &IMPLICIT_CASTS);
+    let needs_version_5 = |node: &Node| match &node.kind {
+        kind if calls_any(kind, &IMPLICIT_CASTS) => true,
+        Kind::GroupAggregate(spec) => spec.empty_result != 0,
+        Kind::ChangelogNormalize(spec) => spec.keeps_all,
+        _ => false,
+    };
     if nodes.iter().any(needs_version_5) {
         5
     } else if nodes.iter().any(needs_version_4) {
