@@ -2,6 +2,7 @@
 
 use weir_dataflow::schema::decode_schema;
 use weir_dataflow::variant;
+use weir_expr::cast::IMPLICIT_CASTS;
 use weir_proto::v1::operator::Kind;
 use weir_proto::v1::{self, Partitioning};
 
@@ -51,6 +52,7 @@ pub(crate) fn format_version(nodes: &[Node]) -> u32 {
         _ => false,
     };
     let needs_version_5 = |node: &Node| match &node.kind {
+        kind if calls_any(kind, &IMPLICIT_CASTS) => true,
         Kind::GroupAggregate(spec) => spec.empty_result != 0,
         Kind::ChangelogNormalize(spec) => spec.keeps_all,
         _ => false,
@@ -65,6 +67,14 @@ pub(crate) fn format_version(nodes: &[Node]) -> u32 {
     } else {
         weir_proto::BASE_JOB_GRAPH_VERSION
     }
+}
+
+/// Whether an expression anywhere in the operator may call one of the functions. Calls are stored by name.
+fn calls_any(kind: &Kind, functions: &[&str]) -> bool {
+    let mut encoded = Vec::new();
+    kind.encode(&mut encoded);
+    let encoded = String::from_utf8_lossy(&encoded);
+    functions.iter().any(|function| encoded.contains(function))
 }
 
 /// Older task managers would take a VARIANT for a ROW.
