@@ -154,6 +154,13 @@ settings! {
         description: "`ENABLED` selects the casts of Flink 1.14: CAST returns NULL instead of failing, does not trim or pad strings \
             and bytes, and prints booleans and NULL elements in lower case.",
     }
+    INTEGER_OVERFLOW: String = "table.exec.integer-overflow" {
+        kind: OneOf(&["ERROR", "WRAP"]),
+        default: Value("ERROR"),
+        impact: Results(FromNowOn),
+        description: "`WRAP` lets `+`, `-`, `*`, ABS and CAST between integer types wrap around, for queries that compute hashes. \
+            Aggregates and TRY_CAST are not affected.",
+    }
     FORCE_RECOMPILE: bool = "table.plan.force-recompile" {
         kind: Flag,
         default: Value("false"),

@@ -24,6 +24,41 @@ pub const SLICE_END: &str = "$slice_end";
 /// The function that the planner makes variances and standard deviations of: DOUBLE.
 pub const SQUARED_DISTANCES: &str = "$SQUARED_DISTANCES";
 
+/// With OVER and in MATCH_RECOGNIZE, a SUM whose result is not read. Savepoints know it as SUM, and a [`Variance`] uses its state.
+pub const UNREAD_SUM: &str = "$UNREAD_SUM";
+
+/// The name by which savepoints know an aggregate function.
+pub fn stored_name(function: &str) -> &str {
+    if function == UNREAD_SUM {
+        "SUM"
+    } else {
+        function
+    }
+}
+
+/// A variance or standard deviation as one call, which OVER and MATCH_RECOGNIZE use. Its result has the type of AVG.
+///
+/// With OVER it has a second argument, whose sum holds the squares of the first in the state. The values of that column are not read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Variance {
+    pub of_sample: bool,
+    pub is_root: bool,
+}
+
+impl Variance {
+    /// `None` for any other function.
+    pub fn of(function: &str) -> Option<Self> {
+        let (of_sample, is_root) = match function {
+            "VAR_POP" => (false, false),
+            "VAR_SAMP" | "VARIANCE" => (true, false),
+            "STDDEV_POP" => (false, true),
+            "STDDEV_SAMP" | "STDDEV" => (true, true),
+            _ => return None,
+        };
+        Some(Self { of_sample, is_root })
+    }
+}
+
 /// ARRAY_AGG without NULLs.
 pub const ARRAY_AGG_IGNORE_NULLS: &str = "$ARRAY_AGG_IGNORE_NULLS";
 
@@ -41,7 +76,7 @@ pub const MATCH_ROWTIME: &str = "MATCH_ROWTIME";
 pub enum PrimitiveKind {
     /// Rows, or values that are not NULL.
     Count,
-    /// Integers wrap in 64 bits; floats in 64 bits; decimals in 38 digits.
+    /// Integers and decimals are summed in more bits than their storage type has. Floats are exact if they can be retracted.
     Sum,
     /// Smallest value.
     Min,
@@ -51,7 +86,7 @@ pub enum PrimitiveKind {
     First,
     /// Last value to come.
     Last,
-    /// The sum of the squares of the distances from the mean, by Welford's algorithm in 64-bit floats: what variances are made of.
+    /// The sum of the squares of the distances from the mean: what variances are made of.
     SquaredDistances,
     /// The pickled accumulator of a Python function and its result, as the bytes of a ROW.
     Python,
@@ -121,6 +156,17 @@ pub enum CallPlan {
     },
     /// [`PrimitiveKind::SquaredDistances`]; NULL if nothing was counted.
     SquaredDistances(usize),
+    /// A [`Variance`] of the values in a [`PrimitiveKind::SquaredDistances`].
+    Variance(Variance, usize),
+    /// A [`Variance`] with two arguments.
+    VarianceOfSums {
+        variance: Variance,
+        squares: usize,
+        sum: usize,
+        count: usize,
+    },
+    /// [`UNREAD_SUM`], which is zero.
+    Unread(usize),
     /// The result in a [`PrimitiveKind::Python`].
     Python(usize),
 }
@@ -260,6 +306,10 @@ impl Decomposition {
 
     fn plan(&mut self, call: &v1::AggregateCall) -> Result<CallPlan> {
         let function = call.function.to_ascii_uppercase();
+        let variance = Variance::of(&function);
+        if let (Some(variance), [value, squares]) = (variance, call.arguments.as_slice()) {
+            return Ok(self.variance_of_sums(variance, call, [*value, *squares]));
+        }
         let argument = match call.arguments.as_slice() {
             [] if function == "COUNT" && !call.distinct => None,
             [column] => Some(*column as usize),
@@ -279,7 +329,16 @@ impl Decomposition {
                 distinct,
             })
         };
+        if let Some(variance) = variance {
+            let values = add(PrimitiveKind::SquaredDistances, call.distinct);
+            return Ok(CallPlan::Variance(variance, values));
+        }
         Ok(match function.as_str() {
+            UNREAD_SUM => {
+                let sum = add(PrimitiveKind::Sum, call.distinct);
+                add(PrimitiveKind::Count, call.distinct);
+                CallPlan::Unread(sum)
+            }
             "COUNT" => CallPlan::Value(add(PrimitiveKind::Count, call.distinct)),
             "SUM" => CallPlan::Sum {
                 sum: add(PrimitiveKind::Sum, call.distinct),
@@ -314,6 +373,38 @@ impl Decomposition {
                     "the aggregate function {function} is not supported yet"
                 )));
             }
+        })
+    }
+
+    fn variance_of_sums(
+        &mut self,
+        variance: Variance,
+        call: &v1::AggregateCall,
+        [value, squares]: [u32; 2],
+    ) -> CallPlan {
+        let mut add = |kind, column: u32| {
+            self.place(Primitive {
+                kind,
+                argument: Some(column as usize),
+                filter: call.filter.map(|column| column as usize),
+                distinct: call.distinct,
+            })
+        };
+        CallPlan::VarianceOfSums {
+            variance,
+            squares: add(PrimitiveKind::Sum, squares),
+            sum: add(PrimitiveKind::Sum, value),
+            count: add(PrimitiveKind::Count, value),
+        }
+    }
+
+    /// The column whose squares a primitive sums in place of its argument.
+    pub fn squared_column(&self, primitive: usize) -> Option<usize> {
+        self.calls.iter().find_map(|call| match *call {
+            CallPlan::VarianceOfSums { squares, sum, .. } if squares == primitive => {
+                self.primitives[sum].argument
+            }
+            _ => None,
         })
     }
 
@@ -357,12 +448,14 @@ pub fn result_type(function: &str, argument: Option<&LogicalType>) -> Result<Log
         primitive.storage_type(arrow.as_ref())?;
     }
     let result = match (parts.calls.first(), argument) {
-        (Some(CallPlan::Sum { .. }), Some(LogicalType::Decimal(_, scale))) => {
-            LogicalType::Decimal(DECIMAL128_MAX_PRECISION, *scale)
-        }
-        (Some(CallPlan::Avg { .. }), Some(LogicalType::Decimal(_, scale))) => {
-            LogicalType::Decimal(DECIMAL128_MAX_PRECISION, (*scale).max(6))
-        }
+        (
+            Some(CallPlan::Sum { .. } | CallPlan::Unread(_)),
+            Some(LogicalType::Decimal(_, scale)),
+        ) => LogicalType::Decimal(DECIMAL128_MAX_PRECISION, *scale),
+        (
+            Some(CallPlan::Avg { .. } | CallPlan::Variance(..)),
+            Some(LogicalType::Decimal(_, scale)),
+        ) => LogicalType::Decimal(DECIMAL128_MAX_PRECISION, (*scale).max(6)),
         (Some(CallPlan::SquaredDistances(_)), _) => LogicalType::Double,
         (Some(CallPlan::List(_) | CallPlan::Values(_)), Some(argument)) => {
             LogicalType::Array(Box::new(LogicalField::nullable(argument.clone())))

@@ -8,6 +8,8 @@ use std::sync::Arc;
 use arrow::datatypes::{DataType, Schema};
 use weir_common::key_group::hash_key;
 use weir_dataflow::schema::decode_schema;
+use weir_expr::coerce::KNOWN_AS;
+use weir_expr::functions::{NEGATE, without_wrapping};
 use weir_job::released::text::{decimal_type, field_position};
 use weir_proto::v1;
 use weir_proto::v1::expression_node::literal::Value;
@@ -342,8 +344,9 @@ fn evaluate(expression: &v1::Expression, input: &[Definition]) -> Option<Definit
             Kind::InList(_) => call("IN", operands),
             Kind::Call(function) => {
                 let returned = type_at(function.r#type)?;
-                let mut result = function_call(&function.function, operands).of_type(returned);
-                if depends_on_type(&function.function, returned) {
+                let name = without_wrapping(&function.function);
+                let mut result = function_call(name, operands).of_type(returned);
+                if depends_on_type(name, returned) {
                     result.note_arithmetic(returned);
                 }
                 // The casts that make a division exact leave no other trace.
@@ -361,7 +364,7 @@ fn evaluate(expression: &v1::Expression, input: &[Definition]) -> Option<Definit
 /// Whether a wider result type can give another value.
 fn depends_on_type(function: &str, result: &DataType) -> bool {
     match function {
-        "__plus" | "__minus" | "__times" => true,
+        "__plus" | "__minus" | "__times" | NEGATE => true,
         "__divide" => !result.is_integer(),
         _ => function.eq_ignore_ascii_case("ABS") && result.is_integer(),
     }
@@ -424,6 +427,7 @@ fn function_call(function: &str, operands: Vec<Definition>) -> Definition {
         ("__times", _) => infix("*", &operands),
         ("__divide", _) => infix("/", &operands),
         ("__concat", _) => infix("||", &operands),
+        (KNOWN_AS, [identity, ..]) => identity.clone(),
         ("ROW", _) => plain().with_fields(operands.clone()),
         ("__cast" | "__try_cast", [value, from, to, zone @ ..]) => Definition {
             literal: plain().literal,

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use arrow::datatypes::Field;
 use weir_common::key_group::hash_key;
 use weir_dataflow::Result;
+use weir_dataflow::agg::Variance;
 use weir_dataflow::schema::decode_schema;
 use weir_layout::describe::describe_operator;
 use weir_layout::tables::Placed;
@@ -260,7 +261,11 @@ fn subject(stage: &Stage<'_>, inputs: &[Vec<Definition>]) -> Vec<String> {
                 spec.skip_variable.to_string(),
             ];
             // Partial matches hold whole rows in a form that cannot be migrated.
-            let rows = [listed(first), listed(&match_values(first, spec))];
+            let values = match_values(first, spec).into_iter().zip(&spec.values);
+            // The parts of a variance stand for it.
+            let values = values.filter(|(_, value)| Variance::of(&value.function).is_none());
+            let values = Vec::from_iter(values.map(|(definition, _)| definition));
+            let rows = [listed(first), listed(&values)];
             parts.into_iter().chain(rows).chain(order).collect()
         }
         _ => Vec::new(),

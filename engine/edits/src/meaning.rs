@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use arrow::datatypes::{Schema, SchemaRef};
 use weir_dataflow::Result;
+use weir_dataflow::agg::stored_name;
 use weir_dataflow::schema::decode_schema;
 use weir_dataflow::types::METADATA_KEY;
 use weir_layout::tables::kind_text;
@@ -308,7 +309,7 @@ fn is_pick(spec: &v1::AggregateCall) -> bool {
 
 pub(crate) fn aggregate(input: &[Definition], spec: &v1::AggregateCall) -> Definition {
     let distinct = if spec.distinct { "_DISTINCT" } else { "" };
-    let function = format!("{}{distinct}", spec.function);
+    let function = format!("{}{distinct}", stored_name(&spec.function));
     let result = call(&function, all_at(input, &spec.arguments));
     match spec.filter {
         Some(filter) => call("FILTER", [result, at(input, filter)]),

@@ -8,6 +8,7 @@ use arrow::datatypes::DataType;
 use weir_dataflow::{Error, Result, nested};
 use weir_proto::v1::StateEncoding;
 
+use crate::extended;
 use crate::parts::{behind_length, broken_entry, varint};
 
 /// A column that grows by entries.
@@ -61,6 +62,9 @@ impl Growing {
 
     /// Adds what the bytes of a piece say.
     pub fn push(&mut self, encoding: StateEncoding, bytes: &[u8]) -> Result<()> {
+        if let Some(rest) = extended::behind_mark(encoding, bytes) {
+            return self.push_extended(behind_length(rest)?);
+        }
         match self {
             Self::Int(values) => values.push(match encoding {
                 StateEncoding::OrderedTime => {
@@ -98,6 +102,17 @@ impl Growing {
                     .transpose()?,
                 _ => Some(bytes.to_vec()),
             }),
+        }
+        Ok(())
+    }
+
+    /// A sum of floats is rounded, and one of decimals beyond 38 digits is NULL.
+    fn push_extended(&mut self, content: &[u8]) -> Result<()> {
+        let nearest = f64::from_le_bytes(*content.first_chunk().ok_or_else(broken_entry)?);
+        match self {
+            Self::Float(values) => values.push(Some(nearest)),
+            Self::Wide(values) => values.push(None),
+            _ => return Err(Error::Data("a sum in the state exceeds BIGINT".to_owned())),
         }
         Ok(())
     }

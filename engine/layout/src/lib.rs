@@ -11,6 +11,7 @@
 mod columns;
 pub mod compare;
 pub mod describe;
+pub mod extended;
 pub mod hosted;
 pub mod lists;
 pub mod migrate;

@@ -10,7 +10,7 @@ use weir_dataflow::state::{LAYOUT_LIST, PRIMARY_KEYS_LIST, TIMERS_LIST};
 use weir_dataflow::{Error, KeyedState, Result, StateTable, StateWrites};
 use weir_proto::v1::StateEncoding;
 
-use crate::parts::{Table, behind_length, broken_entry, cut, put_varint, varint};
+use crate::parts::{Table, behind_length, broken_entry, cut, cut_value, put_varint, varint};
 use crate::stored_row::{RowRewrite, StreamColumn, rewrite_rows};
 use crate::tables::join::COUNT;
 
@@ -185,7 +185,7 @@ impl Migration {
                 vacate(key);
                 return Ok(true);
             };
-            let values = cut(&migration.from.value, value)?.ok_or_else(broken_entry)?;
+            let values = cut_value(&migration.from.value, value)?;
             let ((new_key, hash), new_value) = (rewrite.key(&keys)?, rewrite.value(&values)?);
             if new_key != key {
                 vacate(key);
@@ -282,7 +282,7 @@ impl TableRewrite {
         if !self.key.iter().flatten().any(RowRewrite::drops_columns) {
             return Err(broken_entry());
         }
-        let pieces = |value| cut(&self.to.value, value)?.ok_or_else(broken_entry);
+        let pieces = |value| cut_value(&self.to.value, value);
         let mut value = Vec::new();
         for ((piece, first), second) in self
             .to

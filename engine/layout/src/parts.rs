@@ -5,6 +5,9 @@ use weir_dataflow::schema::decode_schema;
 use weir_dataflow::{Error, Result};
 use weir_proto::v1::{self, StateEncoding};
 
+use crate::extended;
+use crate::tables::VALUE_VERSION;
+
 /// One piece of a key or value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Piece {
@@ -124,12 +127,28 @@ fn takes_all(encoding: StateEncoding) -> bool {
 /// # Errors
 /// If the bytes are too short or too long.
 pub(crate) fn cut<'a>(pieces: &[Piece], bytes: &'a [u8]) -> Result<Option<Vec<&'a [u8]>>> {
+    cut_where(pieces, bytes, |piece, byte| byte == piece.constant)
+}
+
+/// As [`cut`], for the value of an entry whose table is known.
+pub(crate) fn cut_value<'a>(pieces: &[Piece], bytes: &'a [u8]) -> Result<Vec<&'a [u8]>> {
+    let is_expected = |piece: &Piece, byte| {
+        byte == piece.constant || (piece.constant, byte) == (VALUE_VERSION, extended::VERSION)
+    };
+    cut_where(pieces, bytes, is_expected)?.ok_or_else(broken_entry)
+}
+
+fn cut_where<'a>(
+    pieces: &[Piece],
+    bytes: &'a [u8],
+    is_expected: impl Fn(&Piece, u8) -> bool,
+) -> Result<Option<Vec<&'a [u8]>>> {
     let mut rest = bytes;
     let mut slices = Vec::with_capacity(pieces.len());
     for piece in pieces {
         let length = length(piece, rest)?;
         let (slice, behind) = rest.split_at_checked(length).ok_or_else(broken_entry)?;
-        if piece.encoding == StateEncoding::Constant && slice != [piece.constant] {
+        if piece.encoding == StateEncoding::Constant && !is_expected(piece, slice[0]) {
             return Ok(None);
         }
         slices.push(slice);
@@ -146,6 +165,10 @@ pub(crate) fn broken_entry() -> Error {
 }
 
 fn length(piece: &Piece, bytes: &[u8]) -> Result<usize> {
+    if let Some(rest) = extended::behind_mark(piece.encoding, bytes) {
+        let mark = bytes.len() - rest.len();
+        return mark.checked_add(sized(rest)?).ok_or_else(broken_entry);
+    }
     let optional = |inner: &dyn Fn(&[u8]) -> Result<usize>| match bytes.split_first() {
         Some((0, _)) => Ok(1),
         Some((1, rest)) => Ok(1 + inner(rest)?),

@@ -13,7 +13,7 @@ use weir_dataflow::schema::rows_of;
 use weir_proto::v1::{self, StateEncoding};
 
 use crate::columns::Growing;
-use crate::parts::{Piece, Table, behind_length, broken_entry, cut};
+use crate::parts::{Piece, Table, behind_length, cut, cut_value};
 
 /// Collects the entries of one table, and gives them as rows of [`Self::schema`].
 #[derive(Debug)]
@@ -79,8 +79,7 @@ impl RowReader {
         let Some(keys) = cut(&self.table.key, key)? else {
             return Ok(false);
         };
-        // The version in front of a value is one of the constants.
-        let values = cut(&self.table.value, value)?.ok_or_else(broken_entry)?;
+        let values = cut_value(&self.table.value, value)?;
         let pieces = self.table.key.iter().chain(&self.table.value);
         let mut rows = 1;
         for ((piece, bytes), filler) in pieces

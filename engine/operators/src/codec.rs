@@ -1,6 +1,7 @@
 //! Numbers and bytes in values of keyed state.
 
 use weir_dataflow::{Error, Result};
+use weir_layout::extended;
 pub use weir_layout::tables::VALUE_VERSION as VERSION;
 
 /// An unsigned number, LEB128.
@@ -39,7 +40,7 @@ pub fn following(prefix: &[u8]) -> Option<Vec<u8>> {
 /// Reads what the functions above wrote.
 pub struct Reader<'a>(pub &'a [u8]);
 
-fn broken() -> Error {
+pub fn broken() -> Error {
     Error::State("corrupt value in operator state".to_owned())
 }
 
@@ -50,10 +51,10 @@ impl<'a> Reader<'a> {
     /// If the layout is of a later version.
     pub fn new(value: &'a [u8]) -> Result<Self> {
         match value.split_first() {
-            Some((&VERSION, rest)) => Ok(Self(rest)),
+            Some((&(VERSION | extended::VERSION), rest)) => Ok(Self(rest)),
             Some((version, _)) => Err(Error::Restore(format!(
-                "the state has layout version {version}, but this version of Weir supports \
-                 {VERSION}"
+                "the state has layout version {version}, but this version of Weir supports up to {}",
+                extended::VERSION
             ))),
             None => Err(broken()),
         }

@@ -3,12 +3,18 @@
 use std::ops::Range;
 
 use arrow::array::{BooleanArray, BooleanBufferBuilder, RecordBatch};
+use arrow::compute::filter_record_batch;
 use datafusion_physical_expr::PhysicalExpr;
 use weir_common::metric_names::FAILED_RECORDS;
 use weir_dataflow::row_problems::{Bisected, ProblemKind, Reporter, bisect};
-use weir_dataflow::{OperatorInfo, Result};
+use weir_dataflow::{Error, OperatorInfo, Result};
 use weir_expr::ExprError;
 use weir_expr::eval::evaluate_predicate;
+
+use crate::accumulator::Overflows;
+
+const UPDATES: &str =
+    "The dead-letter table does not apply, because the operator's input has updates";
 
 /// The default lets every error through.
 #[derive(Default)]
@@ -60,6 +66,47 @@ impl FailedRows {
         self.0.report_failures(rows, "", failures);
     }
 
+    /// Fails if an aggregate has overflowed, unless there is a dead-letter table for that.
+    pub fn permit(&self, overflows: &Overflows) -> Result<()> {
+        match overflows.values().next() {
+            Some(error) if !self.diverts_errors() => {
+                let note = if self.0.has_dead_letter_table() {
+                    format!(". {UPDATES}")
+                } else {
+                    String::new()
+                };
+                Err(Error::Expression(format!("{error}{note}")))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// As [`Self::permit`], and reports those of `rows`.
+    pub fn divert(&self, rows: &RecordBatch, overflows: &Overflows) -> Result<()> {
+        self.permit(overflows)?;
+        let failures = overflows.iter().map(|(row, error)| (*row, error));
+        self.report(rows, &failures.collect::<Vec<_>>());
+        Ok(())
+    }
+
+    /// The rows whose aggregates fit. The others are [diverted](Self::divert), without the columns of the `results`.
+    pub fn fitting(
+        &self,
+        rows: RecordBatch,
+        results: Range<usize>,
+        overflows: &Overflows,
+    ) -> Result<RecordBatch> {
+        if overflows.is_empty() {
+            return Ok(rows);
+        }
+        let shown: Vec<usize> = (0..results.start)
+            .chain(results.end..rows.num_columns())
+            .collect();
+        self.divert(&rows.project(&shown)?, overflows)?;
+        let fits = (0..rows.num_rows()).map(|row| !overflows.contains_key(&row));
+        Ok(filter_record_batch(&rows, &Vec::from_iter(fits).into())?)
+    }
+
     pub fn diverts_errors(&self) -> bool {
         self.0.diverts_errors()
     }
@@ -70,9 +117,7 @@ impl FailedRows {
 
     fn explained(&self, error: ExprError) -> ExprError {
         if self.0.has_dead_letter_table() && !self.0.diverts_errors() {
-            return error.with_note(
-                "The dead-letter table does not apply, because the operator's input has updates",
-            );
+            return error.with_note(UPDATES);
         }
         error
     }

@@ -47,6 +47,7 @@ impl<'a> PlanContext<'a> {
             coercer: Coercer {
                 time_zone: options.time_zone().map(str::to_owned),
                 legacy_cast: options.has_legacy_casts(),
+                wraps_integers: options.wraps_integers(),
             },
         }
     }

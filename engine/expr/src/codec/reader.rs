@@ -5,7 +5,7 @@ use std::sync::Arc;
 use arrow::datatypes::{DataType, Fields, Schema};
 use datafusion_physical_expr::PhysicalExpr;
 use datafusion_physical_expr::expressions::{
-    CaseExpr, CastExpr, Column, IsNotNullExpr, IsNullExpr, Literal, NegativeExpr,
+    CaseExpr, CastExpr, Column, IsNotNullExpr, IsNullExpr, Literal,
 };
 use weir_dataflow::schema::decode_schema;
 use weir_proto::v1::Expression;
@@ -70,7 +70,7 @@ impl Reader<'_> {
                     data_type,
                 )?))
             }
-            Kind::Unary(operator) => unary(*operator, operands)?,
+            Kind::Unary(operator) => unary(*operator, operands, self.input)?,
             Kind::Binary(operator) => binary(*operator, operands, self.input)?,
             Kind::Case(stored) => case(stored, operands, self.input)?,
             Kind::InList(node::InList { negated }) => {
@@ -110,11 +110,11 @@ fn exactly<const N: usize>(operands: Vec<Expr>) -> Result<[Expr; N]> {
     operands.try_into().map_err(wrong)
 }
 
-fn unary(operator: i32, operands: Vec<Expr>) -> Result<Expr> {
+fn unary(operator: i32, operands: Vec<Expr>, input: &Schema) -> Result<Expr> {
     let [operand] = exactly(operands)?;
     Ok(match Unary::try_from(operator) {
         Ok(Unary::Not) => build::not(operand),
-        Ok(Unary::Negate) => Arc::new(NegativeExpr::new(operand)),
+        Ok(Unary::Negate) => build::negative(operand, input),
         Ok(Unary::IsNull) => Arc::new(IsNullExpr::new(operand)),
         Ok(Unary::IsNotNull) => Arc::new(IsNotNullExpr::new(operand)),
         Ok(Unary::Unspecified) | Err(_) => {

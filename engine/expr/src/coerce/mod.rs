@@ -32,15 +32,18 @@ pub use types::common_type;
 pub(crate) const OF_DECIMAL: &str = "__of_decimal";
 /// Rounds a DOUBLE to the nearest FLOAT.
 pub(crate) const AS_FLOAT: &str = "__as_float";
+/// `__known_as(identity[, value])` is `value`, or zero without one. `identity` is never evaluated: it gives the expression its type,
+/// and the text by which the savepoints of earlier releases know it.
+pub const KNOWN_AS: &str = "__known_as";
 /// NULLIF and COALESCE become a CASE that repeats an operand, unless they have more nodes than this.
 const REPEATED_NODES: usize = 500;
 /// The most nodes of a coerced expression.
 const NODES: usize = 1_000_000;
 
-/// Whether a function only tells a comparison how to treat its operand. Such a call must not be
+/// Whether a function only says how to treat its first operand. Such a call must not be
 /// folded, and is left out of an expression's text, which identifies operators in savepoints.
 pub fn is_annotation(function: &str) -> bool {
-    function == OF_DECIMAL || function == AS_FLOAT
+    [OF_DECIMAL, AS_FLOAT, KNOWN_AS].contains(&function)
 }
 
 /// The exact type of a coerced expression.
@@ -65,6 +68,8 @@ pub struct Coercer {
     pub time_zone: Option<String>,
     /// `table.exec.legacy-cast-behaviour` is `ENABLED`.
     pub legacy_cast: bool,
+    /// `table.exec.integer-overflow` is `WRAP`.
+    pub wraps_integers: bool,
 }
 
 impl Coercer {
@@ -138,26 +143,27 @@ impl Coercer {
     ) -> Result<Expr> {
         let left_type = type_of(&left, schema)?.logical_type;
         let right_type = type_of(&right, schema)?.logical_type;
+        let function = arithmetic.function();
         if !is_native(arithmetic, &left_type, &right_type) {
-            let function = match arithmetic {
-                Arithmetic::Plus => "__plus",
-                Arithmetic::Minus => "__minus",
-                Arithmetic::Times => "__times",
-                Arithmetic::Divide => "__divide",
-                Arithmetic::Modulo => "MOD",
-            };
             return self.call(function, vec![left, right], schema);
         }
         match arithmetic_result(arithmetic, &left_type, &right_type) {
-            Some(common) => Ok(binary(
-                self.cast_to(left, &common, schema)?,
-                op,
-                self.cast_to(right, &common, schema)?,
-            )),
+            Some(common) => {
+                let left = self.cast_to(left, &common, schema)?;
+                let right = self.cast_to(right, &common, schema)?;
+                if self.wraps(&common) {
+                    return wrapping_call(function, vec![left, right]);
+                }
+                Ok(binary(left, op, right))
+            }
             None => Err(ExprError::Type(format!(
                 "cannot apply '{op}' to arguments of type {left_type} and {right_type}"
             ))),
         }
+    }
+
+    fn wraps(&self, logical_type: &LogicalType) -> bool {
+        self.wraps_integers && types::is_integer(logical_type)
     }
 
     fn comparison(&self, left: Expr, op: Operator, right: Expr, schema: &DFSchema) -> Result<Expr> {
@@ -247,6 +253,9 @@ impl Coercer {
         if let Some(zone) = &self.time_zone {
             args.push(text(zone.clone()));
         }
+        if function == "__cast" && self.wraps(from) && self.wraps(target) {
+            return wrapping_call(function, args);
+        }
         match self.legacy_cast {
             true => function_call("__legacy_cast", args),
             false => function_call(function, args),
@@ -283,6 +292,10 @@ fn function_call(name: &str, args: Vec<Expr>) -> Result<Expr> {
     }
 }
 
+fn wrapping_call(name: &str, args: Vec<Expr>) -> Result<Expr> {
+    function_call(&format!("{}{name}", functions::WRAPPING), args)
+}
+
 fn annotated(expr: Expr, annotation: Option<&str>) -> Result<Expr> {
     match annotation {
         Some(function) => function_call(function, vec![expr]),
@@ -313,7 +326,7 @@ fn binary(left: Expr, op: Operator, right: Expr) -> Expr {
     Expr::BinaryExpr(BinaryExpr::new(Box::new(left), op, Box::new(right)))
 }
 
-fn arithmetic(op: Operator) -> Option<Arithmetic> {
+pub(crate) fn arithmetic(op: Operator) -> Option<Arithmetic> {
     Some(match op {
         Operator::Plus => Arithmetic::Plus,
         Operator::Minus => Arithmetic::Minus,

@@ -12,10 +12,11 @@ use super::types::{
 };
 use super::{
     AS_FLOAT, Coercer, annotated, binary, function_call, is_written, literal, plain_cast, type_of,
+    wrapping_call,
 };
 use crate::cast::is_plain_widening;
 use crate::error::{ExprError, Result};
-use crate::functions::{Argument, Function};
+use crate::functions::{Argument, Function, NEGATE};
 use datafusion_expr::ScalarUDFImpl;
 
 impl Coercer {
@@ -102,6 +103,9 @@ impl Coercer {
                 let minus_one = Expr::Literal(ScalarValue::Int32(Some(-1)), None);
                 self.function_of("__times", vec![inner, minus_one], schema)
             }
+            given if self.wraps(&given) && !matches!(inner, Expr::Literal(..)) => {
+                wrapping_call(NEGATE, vec![inner])
+            }
             _ => negative(inner),
         }
     }
@@ -170,6 +174,7 @@ impl Coercer {
             "COALESCE" | "IFNULL" if may_repeat && !args.iter().skip(1).all(is_at_hand) => {
                 Ok(exactly(coalesce(args), &returns))
             }
+            "ABS" if self.wraps(&returns) => wrapping_call(name, args),
             "IF" => Ok(exactly(if_else(args), &returns)),
             "NULLIF" => self.null_if(args, may_repeat, schema),
             _ => Ok(Expr::ScalarFunction(ScalarFunction {

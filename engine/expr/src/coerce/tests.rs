@@ -332,7 +332,7 @@ fn the_session_time_zone_rules_local_times() {
     let schema = DFSchema::try_from(batch.schema().as_ref().clone()).unwrap();
     let coercer = Coercer {
         time_zone: Some("Asia/Shanghai".to_owned()),
-        legacy_cast: false,
+        ..Coercer::default()
     };
     let hour = crate::functions::lookup("HOUR").unwrap();
     let hour = hour.call(vec![operand(&args, 0, true)]);

@@ -173,6 +173,17 @@ pub enum Arithmetic {
 }
 
 impl Arithmetic {
+    /// The function that computes it.
+    pub(crate) fn function(self) -> &'static str {
+        match self {
+            Self::Plus => "__plus",
+            Self::Minus => "__minus",
+            Self::Times => "__times",
+            Self::Divide => "__divide",
+            Self::Modulo => "MOD",
+        }
+    }
+
     /// As in SQL.
     pub fn symbol(self) -> &'static str {
         match self {

@@ -5,12 +5,14 @@ use std::sync::Arc;
 use arrow::datatypes::{DataType, Schema};
 use datafusion_common::{Result, ScalarValue};
 use datafusion_expr::Operator;
-use datafusion_physical_expr::expressions::{BinaryExpr, InListExpr, Literal, NotExpr, lit};
+use datafusion_physical_expr::expressions::{
+    BinaryExpr, InListExpr, Literal, NegativeExpr, NotExpr, lit,
+};
 
 use super::float::{Order, is_float};
 use super::{Expr, Kind, Node, can_fail, function_name, is_volatile};
-use crate::coerce::{AS_FLOAT, OF_DECIMAL};
-use crate::functions::Function;
+use crate::coerce::{AS_FLOAT, KNOWN_AS, OF_DECIMAL, arithmetic};
+use crate::functions::{self, Function, NEGATE};
 use crate::size;
 
 /// A longer chain becomes one node, which keeps the tree shallow.
@@ -29,6 +31,17 @@ pub(crate) fn binary(
         let operands = [first, second].into_iter().chain(others);
         return Ok(connective(operator, operands.collect()));
     }
+    if let Ok(data_type) = first.data_type(input)
+        && let Some(function) = integer_function(operator, &data_type)
+    {
+        let operands: Vec<Expr> = [first, second].into_iter().chain(others).collect();
+        if operands.len() > NESTED_OPERANDS {
+            return Ok(Node::create(Kind::Chain(operator), operands, data_type));
+        }
+        let step = |left, right| call(function, vec![left, right], data_type.clone());
+        let first = Arc::clone(&operands[0]);
+        return Ok(operands.into_iter().skip(1).fold(first, step));
+    }
     let is_comparison = operator.negate().is_some();
     let head = match is_comparison && has_type(&first, input, is_float) {
         true => float_comparison(first, operator, second),
@@ -40,6 +53,24 @@ pub(crate) fn binary(
     let data_type = head.data_type(input)?;
     let operands = std::iter::once(head).chain(others).collect();
     Ok(Node::create(Kind::Chain(operator), operands, data_type))
+}
+
+/// The function that replaces an operator of integers, because DataFusion's wraps around.
+pub(super) fn integer_function(
+    operator: Operator,
+    operand: &DataType,
+) -> Option<&'static Function> {
+    let arithmetic = arithmetic(operator).filter(|_| operand.is_integer())?;
+    functions::find(arithmetic.function())
+}
+
+pub(crate) fn negative(operand: Expr, input: &Schema) -> Expr {
+    match (operand.data_type(input), functions::find(NEGATE)) {
+        (Ok(result), Some(negate)) if result.is_integer() || result.is_temporal() => {
+            call(negate, vec![operand], result)
+        }
+        _ => Arc::new(NegativeExpr::new(operand)),
+    }
 }
 
 fn nested(first: Expr, operator: Operator, others: impl IntoIterator<Item = Expr>) -> Expr {
@@ -158,6 +189,12 @@ pub(crate) fn call(
         (AS_FLOAT, [value]) => {
             if let Some(ScalarValue::Float64(Some(value))) = literal(value) {
                 return lit(f64::from(*value as f32));
+            }
+        }
+        (KNOWN_AS, [_, value]) => return Arc::clone(value),
+        (KNOWN_AS, [_]) => {
+            if let Ok(zero) = ScalarValue::new_zero(&result) {
+                return lit(zero);
             }
         }
         ("JSON_STRING", [value]) if builds_json(value) => return Arc::clone(value),

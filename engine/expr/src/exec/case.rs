@@ -87,12 +87,14 @@ enum Layout {
 
 impl Part {
     fn evaluate(result: &Expr, batch: &RecordBatch, rows: BooleanBuffer) -> Result<Self> {
-        let (value, layout) = match guard::is_cheap(result) {
-            true => (result.evaluate(batch)?, Layout::AllRows),
-            false => (
-                result.evaluate(&guard::only_rows(result, batch, &rows)?)?,
-                Layout::OwnRows,
-            ),
+        // If it overflows, that may be in rows of other branches.
+        let (value, layout) = if guard::is_cheap(result)
+            && let Ok(value) = result.evaluate(batch)
+        {
+            (value, Layout::AllRows)
+        } else {
+            let own = guard::only_rows(result, batch, &rows)?;
+            (result.evaluate(&own)?, Layout::OwnRows)
         };
         let (values, layout) = match value {
             ColumnarValue::Array(values) => (values, layout),

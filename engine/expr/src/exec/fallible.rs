@@ -1,14 +1,55 @@
 //! Which calls fail on some rows, and must therefore respect the conditions that guard them.
 
-use arrow::datatypes::DataType;
+use arrow::datatypes::{DECIMAL128_MAX_PRECISION, DataType, TimeUnit};
 use datafusion_common::ScalarValue;
 
 use super::Expr;
 use super::build::{literal, literal_text};
 use super::float::is_float;
-use crate::functions::Function;
+use crate::functions::{Function, NEGATE};
 use crate::value::regex::may_backtrack;
 
+/// How an expression can fail, from the least to the most likely.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) enum Failure {
+    Never,
+    /// Only by a result that does not fit. That is rare, so it pays to try all rows before the guarded ones are left out.
+    Overflow,
+    Invalid,
+}
+
+impl Failure {
+    pub fn of_call(function: &Function, arguments: &[Expr], result: &DataType) -> Self {
+        if call(function, arguments, result) {
+            Self::Invalid
+        } else if can_overflow(function.sql_name(), arguments, result) {
+            Self::Overflow
+        } else {
+            Self::Never
+        }
+    }
+}
+
+fn can_overflow(function: &str, arguments: &[Expr], result: &DataType) -> bool {
+    let second = arguments.get(1).and_then(literal);
+    match (function, result) {
+        (_, DataType::Float32 | DataType::Float64) => false,
+        // A smaller type has room for every result.
+        ("__plus" | "__minus" | "__times" | "__divide", DataType::Decimal128(precision, _)) => {
+            *precision == DECIMAL128_MAX_PRECISION
+        }
+        // Milliseconds reach far beyond the calendar.
+        ("__plus" | "__minus", DataType::Timestamp(TimeUnit::Millisecond, _)) => second.is_none(),
+        ("__divide", _) => second.is_none_or(|divisor| {
+            ScalarValue::new_one(&divisor.data_type()).is_ok_and(|one| *divisor < one)
+        }),
+        ("ABS", DataType::Decimal128(..)) => false,
+        ("ROUND", _) => arguments.len() > 1,
+        _ => ["__plus", "__minus", "__times", "ABS", NEGATE].contains(&function),
+    }
+}
+
+/// Whether some arguments are invalid.
 pub(super) fn call(function: &Function, arguments: &[Expr], result: &DataType) -> bool {
     let text = |index: usize| arguments.get(index).and_then(literal_text);
     let says_error = || (2..arguments.len()).any(|index| text(index) == Some("ERROR"));

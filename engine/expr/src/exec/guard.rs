@@ -16,11 +16,12 @@ use datafusion_physical_expr::expressions::{
 };
 
 use super::build::literal;
-use super::{Expr, Kind, Node, can_fail, column, float, is_field};
+use super::{Expr, Failure, Kind, Node, column, failure, float, is_field};
+use crate::functions::{NEGATE, without_wrapping};
 
 /// A cheap operand is evaluated for all rows unless at most one in this many is needed.
 const SPARSE: usize = 16;
-/// Any other operand that cannot fail is, unless more than one row in this many can be skipped.
+/// Any other operand that can at most overflow is, unless more than one row in this many can be skipped.
 const DENSE: usize = 4;
 
 /// AND or OR in three-valued logic.
@@ -71,7 +72,7 @@ pub(super) fn true_rows(
     )
 }
 
-/// Whether the expression cannot fail, and evaluating it for a row costs no more than skipping the row.
+/// Whether the expression can at most overflow, and evaluating it for a row costs no more than skipping the row.
 pub(super) fn is_cheap(expr: &Expr) -> bool {
     let is_simple = match expr.downcast_ref::<Node>() {
         Some(_) if is_field(expr) => return true,
@@ -79,7 +80,13 @@ pub(super) fn is_cheap(expr: &Expr) -> bool {
         Some(node) if node.kind == Kind::Branch => {
             node.operands.iter().all(|it| literal(it).is_none())
         }
-        Some(node) => matches!(node.kind, Kind::Connective(_) | Kind::Float(..)),
+        Some(node) => match node.kind {
+            Kind::Call(function) if node.data_type.is_integer() => matches!(
+                without_wrapping(function.sql_name()),
+                "__plus" | "__minus" | "__times" | NEGATE
+            ),
+            kind => matches!(kind, Kind::Connective(_) | Kind::Float(..)),
+        },
         None => match expr.downcast_ref::<BinaryExpr>() {
             Some(binary) => !matches!(
                 binary.op(),
@@ -129,10 +136,14 @@ fn evaluate_rows(
     needed: BooleanBuffer,
 ) -> Result<Option<ArrayRef>> {
     let (count, rows) = (needed.count_set_bits(), batch.num_rows());
-    match count > 0 && (rows - count) * DENSE <= rows && !can_fail(expr) {
-        true => column(expr, batch).map(Some),
-        false => evaluate_needed(expr, batch, needed),
+    if (1..rows).contains(&count)
+        && (rows - count) * DENSE <= rows
+        && failure(expr) <= Failure::Overflow
+        && let Ok(values) = column(expr, batch)
+    {
+        return Ok(Some(values));
     }
+    evaluate_needed(expr, batch, needed)
 }
 
 /// Like [`evaluate_rows`], but only a cheap expression is evaluated for rows that are not needed.
@@ -145,8 +156,14 @@ fn evaluate_needed(
     if count == 0 {
         return Ok(None);
     }
-    if count == rows || (count * SPARSE > rows && is_cheap(expr)) {
+    if count == rows {
         return column(expr, batch).map(Some);
+    }
+    if count * SPARSE > rows
+        && is_cheap(expr)
+        && let Ok(values) = column(expr, batch)
+    {
+        return Ok(Some(values));
     }
     let values = column(expr, &only_rows(expr, batch, &needed)?)?;
     let mut places = vec![0; rows];

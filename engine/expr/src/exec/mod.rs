@@ -26,6 +26,7 @@ use datafusion_physical_expr::expressions::{BinaryExpr, Column};
 use crate::error::ExprError;
 use crate::functions::{Function, Sequence};
 use crate::size;
+use fallible::Failure;
 
 type Expr = Arc<dyn PhysicalExpr>;
 
@@ -52,8 +53,8 @@ struct Node {
     kind: Kind,
     operands: Vec<Expr>,
     data_type: DataType,
-    /// See [`can_fail`].
-    fallible: bool,
+    /// Of the node and its operands.
+    failure: Failure,
     /// SQL with the original column names, which rewriting the operands would lose.
     text: Arc<str>,
     sequence: Sequence,
@@ -62,11 +63,12 @@ struct Node {
 impl Node {
     fn create(kind: Kind, operands: Vec<Expr>, data_type: DataType) -> Expr {
         let own = match kind {
-            Kind::Call(function) => fallible::call(function, &operands, &data_type),
-            _ => false,
+            Kind::Call(function) => Failure::of_call(function, &operands, &data_type),
+            Kind::Chain(_) if data_type.is_integer() => Failure::Overflow,
+            _ => Failure::Never,
         };
         Arc::new(Self {
-            fallible: own || operands.iter().any(can_fail),
+            failure: operands.iter().map(failure).fold(own, Failure::max),
             text: sql_text::of_node(kind, &operands).into(),
             sequence: Sequence::default(),
             kind,
@@ -77,24 +79,37 @@ impl Node {
 
     fn call(&self, function: &Function, batch: &RecordBatch) -> Result<ColumnarValue> {
         let arguments = self.operands.iter().map(|operand| operand.evaluate(batch));
-        let arguments = arguments.collect::<Result<_>>()?;
-        let result = function.invoke(
-            arguments,
+        self.invoke(
+            function,
+            arguments.collect::<Result<_>>()?,
             batch.num_rows(),
-            &self.data_type,
-            self.sequence.clone(),
-        );
+        )
+    }
+
+    fn invoke(
+        &self,
+        function: &Function,
+        arguments: Vec<ColumnarValue>,
+        rows: usize,
+    ) -> Result<ColumnarValue> {
+        let result = function.invoke(arguments, rows, &self.data_type, self.sequence.clone());
         result.map_err(|error| ExprError::from(error).in_expression(&self.text).into())
     }
 
     fn chain(&self, operator: Operator, batch: &RecordBatch) -> Result<ArrayRef> {
         let [left, right] = [0, 1].map(|index| Arc::new(Column::new("", index)) as Expr);
         let step = BinaryExpr::new(left, operator, right);
+        let function = build::integer_function(operator, &self.data_type);
         let mut result = column(self.operand(0)?, batch)?;
         for operand in self.operands.iter().skip(1) {
-            let pair = [("left", result), ("right", column(operand, batch)?)];
-            let pair = RecordBatch::try_from_iter(pair)?;
-            result = step.evaluate(&pair)?.into_array(batch.num_rows())?;
+            let next = if let Some(function) = function {
+                let pair = vec![result.into(), operand.evaluate(batch)?];
+                self.invoke(function, pair, batch.num_rows())?
+            } else {
+                let pair = [("left", result), ("right", column(operand, batch)?)];
+                step.evaluate(&RecordBatch::try_from_iter(pair)?)?
+            };
+            result = next.into_array(batch.num_rows())?;
         }
         Ok(result)
     }
@@ -169,9 +184,13 @@ fn column(expr: &Expr, batch: &RecordBatch) -> Result<ArrayRef> {
 /// Whether some rows can make a decoded expression fail. The size limits are not considered, except
 /// for functions that take the size of their result as an argument.
 pub fn can_fail(expr: &Arc<dyn PhysicalExpr>) -> bool {
+    failure(expr) != Failure::Never
+}
+
+fn failure(expr: &Expr) -> Failure {
     match expr.downcast_ref::<Node>() {
-        Some(node) => node.fallible,
-        None => expr.children().into_iter().any(can_fail),
+        Some(node) => node.failure,
+        None => (expr.children().into_iter().map(failure)).fold(Failure::Never, Failure::max),
     }
 }
 

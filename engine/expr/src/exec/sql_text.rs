@@ -9,6 +9,7 @@ use datafusion_physical_expr::expressions::{
 use super::build::{literal, literal_text};
 use super::{Expr, Kind, Node};
 use crate::error::{SHOWN_CHARS, shortened};
+use crate::functions::{NEGATE, without_wrapping};
 
 /// Longer strings are cut off, so that the other operands still fit into the message.
 const LITERAL_CHARS: usize = 60;
@@ -27,6 +28,7 @@ pub(super) fn of_node(kind: Kind, operands: &[Expr]) -> String {
 }
 
 fn call(name: &str, arguments: &[Expr]) -> String {
+    let name = without_wrapping(name);
     if let Some(symbol) = operator_of(name) {
         let count = if name == "__concat" { usize::MAX } else { 2 };
         return infix(symbol, &arguments[..count.min(arguments.len())]);
@@ -39,6 +41,7 @@ fn call(name: &str, arguments: &[Expr]) -> String {
         ("__try_cast", [value, _, to, ..]) => {
             format!("TRY_CAST({} AS {})", text(value), name_of(to))
         }
+        (NEGATE, [value]) => format!("-{}", operand(value)),
         ("__field", [row, path @ ..]) => {
             let path: Vec<&str> = path.iter().map(name_of).collect();
             format!("{}.{}", operand(row), path.join("."))
@@ -61,7 +64,7 @@ fn call(name: &str, arguments: &[Expr]) -> String {
 }
 
 fn operator_of(function: &str) -> Option<&'static str> {
-    Some(match function {
+    Some(match without_wrapping(function) {
         "__plus" => "+",
         "__minus" => "-",
         "__times" => "*",

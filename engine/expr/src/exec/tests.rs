@@ -1,7 +1,7 @@
 use arrow::array::{AsArray, Int32Array, StringArray};
 use arrow::datatypes::Int32Type;
 use datafusion_expr::{Expr as Logical, col, lit};
-use datafusion_physical_expr::expressions::lit as constant;
+use datafusion_physical_expr::expressions::{CaseExpr, lit as constant};
 
 use super::*;
 use crate::eval::{Projector, evaluate_predicate};
@@ -50,6 +50,32 @@ fn only_operands_that_can_fail_leave_the_fast_path() {
     assert!(guarded(constant(2)).downcast_ref::<BinaryExpr>().is_some());
     assert!(can_fail(&guarded(constant(0))));
     assert_eq!(guarded(a()).to_string(), "(a > 0) AND ((a / a) > 0)");
+}
+
+#[test]
+fn an_overflow_in_a_guarded_row_does_not_fail() {
+    // Each share of excluded rows takes another path.
+    for excluded in [1, 50, 99] {
+        let values = (0..100).map(|row| if row < excluded { i32::MAX } else { 2 });
+        let values: ArrayRef = Arc::new(Int32Array::from_iter_values(values));
+        let batch = RecordBatch::try_from_iter([("a", values)]).unwrap();
+        let (input, a) = (batch.schema(), || Arc::new(Column::new("a", 0)) as Expr);
+        let binary = |left, operator, right| {
+            build::binary(operator, [left, right], Vec::new(), &input).unwrap()
+        };
+        let is_small = || binary(a(), Operator::Lt, constant(10));
+        let long_sum = build::binary(Operator::Plus, [a(), a()], vec![a(); 4], &input).unwrap();
+        for value in [binary(a(), Operator::Multiply, a()), long_sum] {
+            assert!(value.evaluate(&batch).is_err());
+            let is_positive = binary(Arc::clone(&value), Operator::Gt, constant(0));
+            let both = binary(is_small(), Operator::And, is_positive);
+            let kept = evaluate_predicate(both.as_ref(), &batch).unwrap();
+            assert_eq!(kept.true_count(), 100 - excluded);
+            let definition = CaseExpr::try_new(None, vec![(is_small(), value)], None).unwrap();
+            let chosen = column(&case::node(definition, &input), &batch).unwrap();
+            assert_eq!(chosen.null_count(), excluded);
+        }
+    }
 }
 
 #[test]

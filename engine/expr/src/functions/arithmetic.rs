@@ -1,19 +1,17 @@
-//! `__plus`, `__minus`, `__times`, `__divide` and MOD, for what DataFusion's operators do otherwise: DECIMAL, division of integers,
-//! dates and intervals. + - * of integers and floating point stay with DataFusion, whose kernels wrap as Java does.
+//! `__plus`, `__minus`, `__times`, `__divide` and MOD. A result that does not fit its type fails. DataFusion's operators compute
+//! FLOAT and DOUBLE.
 
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, AsArray, Decimal128Array, Int64Array, PrimitiveArray};
 use arrow::compute::cast;
-use arrow::datatypes::{
-    DataType, Decimal128Type, DurationMillisecondType, Float64Type, Int64Type, IntervalUnit,
-    IntervalYearMonthType, TimeUnit,
-};
+use arrow::datatypes::{DataType, Decimal128Type, Float64Type, Int64Type};
 use datafusion_common::{Result, exec_err, plan_err};
 use weir_dataflow::types::LogicalType;
 
 use super::call::{Call, try_numbers};
 use super::function::Function;
+use super::integers::{self, Overflow, as_integers, does_not_fit, narrow};
 use super::params::{Argument, Param, Returns};
 use super::temporal_arithmetic::shift;
 use crate::coerce::types::{
@@ -101,12 +99,14 @@ fn compute(op: Arithmetic, call: &Call) -> Result<ArrayRef> {
             }
         }
         DataType::Duration(_) | DataType::Interval(_) => intervals(op, call),
-        DataType::Float32 | DataType::Float64 => floats(op, call),
-        _ if left.is_integer() && right.is_integer() => integers(op, call),
-        narrower if narrower.is_integer() => {
-            let rest = decimals(op, call, 38, 0)?;
-            Ok(cast(&rest, narrower)?)
-        }
+        DataType::Float32 | DataType::Float64 => Ok(cast(&floats(op, call)?, &call.returns)?),
+        integer if integer.is_integer() => match op {
+            Arithmetic::Plus | Arithmetic::Minus | Arithmetic::Times => {
+                integers::compute(op, call, Overflow::Fail)
+            }
+            _ if left.is_integer() && right.is_integer() => whole_numbers(op, call),
+            _ => Ok(cast(&decimals(op, call, 38, 0)?, integer)?),
+        },
         other => exec_err!(
             "cannot compute {left} {} {right} with result type {other}",
             op.symbol()
@@ -114,47 +114,30 @@ fn compute(op: Arithmetic, call: &Call) -> Result<ArrayRef> {
     }
 }
 
-fn integers(op: Arithmetic, call: &Call) -> Result<ArrayRef> {
-    let (left, left_constant) = call.raw(0)?;
-    let (right, right_constant) = call.raw(1)?;
-    let (left, right) = (longs(left)?, longs(right)?);
-    let (left, right) = (
-        Operand::Whole(left, left_constant),
-        Operand::Whole(right, right_constant),
-    );
-    let result = whole_numbers(op, call.rows, &left, &right)?;
-    if call.returns == DataType::Int64 {
-        return Ok(result);
-    }
-    let result = result.as_primitive::<Int64Type>();
-    Ok(match call.returns {
-        DataType::Int8 => Arc::new(result.unary::<_, arrow::datatypes::Int8Type>(|v| v as i8)),
-        DataType::Int16 => Arc::new(result.unary::<_, arrow::datatypes::Int16Type>(|v| v as i16)),
-        _ => Arc::new(result.unary::<_, arrow::datatypes::Int32Type>(|v| v as i32)),
-    })
-}
-
-fn whole_numbers(op: Arithmetic, rows: usize, left: &Operand, right: &Operand) -> Result<ArrayRef> {
-    if let (Operand::Whole(left, false), Operand::Whole(_, true)) = (left, right)
-        && let Some(divisor @ 1..) = right.get(0).map(|divisor| divisor as i64)
-    {
-        match op {
-            Arithmetic::Divide => return Ok(Arc::new(left.unary::<_, Int64Type>(|a| a / divisor))),
-            Arithmetic::Modulo => return Ok(Arc::new(left.unary::<_, Int64Type>(|a| a % divisor))),
-            _ => {}
+/// Computes with integers and intervals in 64 bits.
+fn whole_numbers(op: Arithmetic, call: &Call) -> Result<ArrayRef> {
+    let (left, right) = (operand(call, 0)?.0, operand(call, 1)?.0);
+    let result: ArrayRef = match (op, &left, right.constant()) {
+        (Arithmetic::Divide, Operand::Whole(left, false), Some(divisor @ 1..)) => {
+            Arc::new(left.unary::<_, Int64Type>(|a| a / divisor as i64))
         }
-    }
-    try_numbers::<Int64Type>(rows, |row| {
-        let (a, b) = (left.get(row)? as i64, right.get(row)? as i64);
-        Some(match op {
-            Arithmetic::Plus => Ok(a.wrapping_add(b)),
-            Arithmetic::Minus => Ok(a.wrapping_sub(b)),
-            Arithmetic::Times => Ok(a.wrapping_mul(b)),
-            _ if b == 0 => division_by_zero(),
-            Arithmetic::Divide => Ok(a.wrapping_div(b)),
-            Arithmetic::Modulo => Ok(a.wrapping_rem(b)),
-        })
-    })
+        (Arithmetic::Modulo, Operand::Whole(left, false), Some(divisor @ 1..)) => {
+            Arc::new(left.unary::<_, Int64Type>(|a| a % divisor as i64))
+        }
+        _ => try_numbers::<Int64Type>(call.rows, |row| {
+            let (a, b) = (left.get(row)? as i64, right.get(row)? as i64);
+            let result = match op {
+                Arithmetic::Plus => a.checked_add(b),
+                Arithmetic::Minus => a.checked_sub(b),
+                Arithmetic::Times => a.checked_mul(b),
+                _ if b == 0 => return Some(division_by_zero()),
+                Arithmetic::Divide => a.checked_div(b),
+                Arithmetic::Modulo => Some(a.wrapping_rem(b)),
+            };
+            Some(result.ok_or_else(|| does_not_fit(&call.returns)))
+        })?,
+    };
+    narrow(&result, &call.returns, Overflow::Fail)
 }
 
 fn division_by_zero<V>() -> Result<V> {
@@ -162,7 +145,7 @@ fn division_by_zero<V>() -> Result<V> {
 }
 
 fn longs(array: &ArrayRef) -> Result<Int64Array> {
-    Ok(cast(array, &DataType::Int64)?
+    Ok(cast(&as_integers(array)?, &DataType::Int64)?
         .as_primitive::<Int64Type>()
         .clone())
 }
@@ -174,15 +157,22 @@ enum Operand<'a> {
 }
 
 impl Operand<'_> {
-    /// A column times a literal, which can't overflow.
-    fn times(&self, literal: &Self) -> Option<Decimal128Array> {
-        let factor = match literal {
-            Self::Whole(_, true) | Self::Decimal(_, true) => literal.get(0)?,
-            _ => return None,
-        };
+    /// The value of all rows, if it is a constant that is not NULL.
+    fn constant(&self) -> Option<i128> {
         match self {
-            Self::Whole(array, false) => Some(array.unary(|value| i128::from(value) * factor)),
-            Self::Decimal(array, false) => Some(array.unary(|value| value * factor)),
+            Self::Whole(_, true) | Self::Decimal(_, true) => self.get(0),
+            _ => None,
+        }
+    }
+
+    /// A column times a literal. Only the slots under NULLs can overflow.
+    fn times(&self, literal: &Self) -> Option<Decimal128Array> {
+        let factor = literal.constant()?;
+        match self {
+            Self::Whole(array, false) => {
+                Some(array.unary(|value| factor.wrapping_mul(value.into())))
+            }
+            Self::Decimal(array, false) => Some(array.unary(|value| factor.wrapping_mul(value))),
             _ => None,
         }
     }
@@ -242,26 +232,26 @@ fn decimals(op: Arithmetic, call: &Call, precision: u8, scale: i8) -> Result<Arr
         return Ok(Arc::new(product.with_data_type(data_type)));
     }
     let result = match op {
-        Arithmetic::Times if exact => collect(call.rows, |row| {
-            Some(Ok(Some(left.get(row)? * right.get(row)?)))
-        }),
-        Arithmetic::Times => collect(call.rows, |row| {
+        Arithmetic::Times if exact => {
+            collect(call, |row| Some(Ok(Some(left.get(row)? * right.get(row)?))))
+        }
+        Arithmetic::Times => collect(call, |row| {
             let (a, b) = (left.get(row)?, right.get(row)?);
             Some(Ok(decimal::multiply((a, s1), (b, s2), precision, scale)))
         }),
-        Arithmetic::Plus | Arithmetic::Minus => collect(call.rows, |row| {
+        Arithmetic::Plus | Arithmetic::Minus => collect(call, |row| {
             let (a, b) = (left.get(row)?, right.get(row)?);
             let b = if op == Arithmetic::Minus { -b } else { b };
             Some(Ok(decimal::add((a, s1), (b, s2), precision, scale)))
         }),
-        Arithmetic::Divide => collect(call.rows, |row| {
+        Arithmetic::Divide => collect(call, |row| {
             let (a, b) = (left.get(row)?, right.get(row)?);
             if b == 0 {
                 return Some(division_by_zero());
             }
             Some(Ok(decimal::divide((a, s1), (b, s2), precision, scale)))
         }),
-        Arithmetic::Modulo => collect(call.rows, |row| {
+        Arithmetic::Modulo => collect(call, |row| {
             let (a, b) = (left.get(row)?, right.get(row)?);
             if b == 0 {
                 return Some(division_by_zero());
@@ -272,12 +262,15 @@ fn decimals(op: Arithmetic, call: &Call, precision: u8, scale: i8) -> Result<Arr
     Ok(Arc::new(result.with_data_type(data_type)))
 }
 
-/// `None` is a NULL operand, `Ok(None)` an overflow, which is NULL too.
+/// `None` is a NULL operand, and `Ok(None)` an overflow.
 fn collect(
-    rows: usize,
+    call: &Call,
     value: impl Fn(usize) -> Option<Result<Option<i128>>>,
 ) -> Result<Decimal128Array> {
-    try_primitives(rows, |row| Ok(value(row).transpose()?.flatten()))
+    try_primitives(call.rows, |row| match value(row).transpose()? {
+        Some(None) => Err(does_not_fit(&call.returns)),
+        fitting => Ok(fitting.flatten()),
+    })
 }
 
 fn doubles(call: &Call, index: usize) -> Result<(PrimitiveArray<Float64Type>, bool)> {
@@ -286,7 +279,7 @@ fn doubles(call: &Call, index: usize) -> Result<(PrimitiveArray<Float64Type>, bo
         DataType::Decimal128(_, scale) => array
             .as_primitive::<Decimal128Type>()
             .unary(|value| decimal::to_f64(value, *scale)),
-        _ => cast(array, &DataType::Float64)?
+        _ => cast(&as_integers(array)?, &DataType::Float64)?
             .as_primitive::<Float64Type>()
             .clone(),
     };
@@ -305,7 +298,7 @@ fn floats(op: Arithmetic, call: &Call) -> Result<ArrayRef> {
         array: &right,
         constant: right_constant,
     };
-    let result = numbers::<Float64Type>(call.rows, |row| {
+    numbers::<Float64Type>(call.rows, |row| {
         let (a, b) = (left.get(row)?, right.get(row)?);
         Some(match op {
             Arithmetic::Plus => a + b,
@@ -314,40 +307,29 @@ fn floats(op: Arithmetic, call: &Call) -> Result<ArrayRef> {
             Arithmetic::Divide => a / b,
             Arithmetic::Modulo => a % b,
         })
-    })?;
-    Ok(cast(&result, &call.returns)?)
-}
-
-/// Intervals plus or minus intervals, and times or divided by a number.
-fn intervals(op: Arithmetic, call: &Call) -> Result<ArrayRef> {
-    let months = call.returns == DataType::Interval(IntervalUnit::YearMonth);
-    let unit = |index: usize| -> Result<(Int64Array, bool)> {
-        let (array, constant) = call.raw(index)?;
-        let longs = match array.data_type() {
-            DataType::Interval(IntervalUnit::YearMonth) => array
-                .as_primitive::<IntervalYearMonthType>()
-                .unary(i64::from),
-            DataType::Duration(TimeUnit::Millisecond) => array
-                .as_primitive::<DurationMillisecondType>()
-                .unary(|millis| millis),
-            _ => longs(array)?,
-        };
-        Ok((longs, constant))
-    };
-    let (left, left_constant) = unit(0)?;
-    let (right, right_constant) = unit(1)?;
-    let left = Operand::Whole(left, left_constant);
-    let right = Operand::Whole(right, right_constant);
-    let result = whole_numbers(op, call.rows, &left, &right)?;
-    let result = result.as_primitive::<Int64Type>();
-    Ok(if months {
-        Arc::new(result.unary::<_, IntervalYearMonthType>(|months| months as i32))
-    } else {
-        Arc::new(result.unary::<_, DurationMillisecondType>(|millis| millis))
     })
 }
 
-/// Whether DataFusion's operator does the same.
+/// Intervals plus or minus intervals, and times or divided by a number. A fraction of a millisecond or month is dropped.
+fn intervals(op: Arithmetic, call: &Call) -> Result<ArrayRef> {
+    let has_fraction = |of: &DataType| of.is_numeric() && !of.is_integer();
+    if !has_fraction(call.data_type(0)?) && !has_fraction(call.data_type(1)?) {
+        return whole_numbers(op, call);
+    }
+    let exact = floats(op, call)?;
+    let whole =
+        integers::each::<Float64Type, Int64Type>(&exact, &call.returns, Overflow::Fail, |units| {
+            // A factor such as 0.29 is slightly less as a DOUBLE.
+            let units = units * (1.0 + f64::EPSILON);
+            (
+                units as i64,
+                units.is_nan() || units.abs() >= i64::MAX as f64,
+            )
+        })?;
+    narrow(&whole, &call.returns, Overflow::Fail)
+}
+
+/// Whether plans have an operator instead of a call. That of integers becomes a call when it is decoded.
 pub(crate) fn is_native(op: Arithmetic, left: &LogicalType, right: &LogicalType) -> bool {
     let decimal = |t: &LogicalType| matches!(t, LogicalType::Decimal(..));
     let plain = |t: &LogicalType| is_numeric(t) && !decimal(t) && !is_interval(t);
@@ -368,7 +350,7 @@ mod tests {
     use crate::testing::*;
 
     #[test]
-    fn arithmetic_as_in_flink() {
+    fn results_fit_their_type_or_fail() {
         check(vec![
             ("__times", args![dec("0.908", 3, 3), 1000i64], "908.000"),
             ("__plus", args![dec("1.5", 2, 1), dec("1.25", 3, 2)], "2.75"),
@@ -382,7 +364,9 @@ mod tests {
             ("__divide", args![-7, 2], "-3"),
             ("__divide", args![1, 0], "ERROR"),
             ("__divide", args![dec("1", 1, 0), dec("0", 1, 0)], "ERROR"),
-            ("__divide", args![i32::MIN, -1], "-2147483648"),
+            ("__divide", args![i32::MIN, -1], "ERROR"),
+            ("__divide", args![i64::MIN, -1], "ERROR"),
+            ("MOD", args![i64::MIN, -1], "0"),
             ("__divide", args![null(T::Int), 0], "NULL"),
             (
                 "__times",
@@ -390,7 +374,7 @@ mod tests {
                     of("99999999999999999999999999999999999999", T::Decimal(38, 0)),
                     of("99", T::Decimal(38, 0))
                 ],
-                "NULL",
+                "ERROR",
             ),
             (
                 "__plus",
@@ -398,7 +382,7 @@ mod tests {
                     of("99999999999999999999999999999999999999", T::Decimal(38, 0)),
                     of("1", T::Decimal(38, 0))
                 ],
-                "NULL",
+                "ERROR",
             ),
             (
                 "__plus",
@@ -452,6 +436,33 @@ mod tests {
                 "+0 00:00:01.500",
             ),
             ("__times", args![months(5), 3], "+1-03"),
+            ("__times", args![months(i32::MAX), 2], "ERROR"),
+            ("__times", args![day_time(1000), i64::MAX], "ERROR"),
+            (
+                "__times",
+                args![day_time(100), dec("0.29", 2, 2)],
+                "+0 00:00:00.029",
+            ),
+            ("__divide", args![day_time(1000), 0.5], "+0 00:00:02.000"),
+            ("__times", args![day_time(1000), f64::NAN], "ERROR"),
+            (
+                "__plus",
+                args![of("2262-01-01 00:00:00", T::Timestamp(9)), months(12)],
+                "ERROR",
+            ),
+            (
+                "__plus",
+                args![
+                    of("2262-04-11 00:00:00", T::Timestamp(9)),
+                    day_time(86_400_000)
+                ],
+                "ERROR",
+            ),
+            (
+                "__plus",
+                args![date("2020-01-01"), months(i32::MAX)],
+                "ERROR",
+            ),
             ("__minus", args![months(1), months(3)], "-0-02"),
             ("__plus", args!["a", 1], "ERROR"),
             ("__plus", args![ts("2020-01-01 00:00:00"), 1], "ERROR"),

@@ -400,21 +400,22 @@ fn keep(call: &Call, wanted: bool) -> Result<ArrayRef> {
     })
 }
 
-/// NULL elements do not count. As with Java's operators, nothing is greater or less than NaN.
+/// NULL elements do not count. NaN is the greatest number, and -0.0 is less than 0.0.
 fn extreme(call: &Call, largest: bool) -> Result<ArrayRef> {
     if matches!(call.data_type(0)?, DataType::Null) {
         return Ok(new_null_array(&call.returns, call.rows));
     }
     let pool = Pool::new(call)?;
     let floats = float::is_float(pool.values.data_type());
-    let floats = floats.then(|| float::doubles(&pool.values)).transpose()?;
+    let canonical = || float::doubles(&float::with_canonical_nan(pool.values.clone()));
+    let floats = floats.then(canonical).transpose()?;
     let wanted = if largest {
         Ordering::Greater
     } else {
         Ordering::Less
     };
     let beats = |next: usize, best: usize| match &floats {
-        Some(floats) => floats.value(next).partial_cmp(&floats.value(best)) == Some(wanted),
+        Some(floats) => floats.value(next).total_cmp(&floats.value(best)) == wanted,
         None => pool.row(next).cmp(&pool.row(best)) == wanted,
     };
     let places: UInt32Array = (0..call.rows)

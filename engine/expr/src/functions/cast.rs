@@ -31,7 +31,7 @@ pub(super) fn functions() -> Vec<Function> {
     ]
 }
 
-fn target(arguments: &[Argument]) -> Result<LogicalType> {
+pub(super) fn target(arguments: &[Argument]) -> Result<LogicalType> {
     match arguments[2].text().and_then(type_text::parse) {
         Some(target) => Ok(target),
         None => plan_err!("__cast requires a type name as its third argument"),

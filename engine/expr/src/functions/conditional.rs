@@ -17,7 +17,7 @@ use super::function::Function;
 use super::params::{Param, Returns};
 use crate::cast::{OnError, cast_array};
 use crate::coerce::types::STRING;
-use crate::coerce::{AS_FLOAT, OF_DECIMAL};
+use crate::coerce::{AS_FLOAT, KNOWN_AS, OF_DECIMAL};
 use crate::exec::float;
 
 const DOUBLE: &[Param] = &[Param::Double];
@@ -56,12 +56,15 @@ pub(super) fn functions() -> Vec<Function> {
             call.array(0)
         })
         .strict(),
+        Function::new(KNOWN_AS, TWO, Returns::Argument(0), rewritten)
+            .optional(1)
+            .strict(),
         Function::new("TYPEOF", &[Param::Any], STRING, rewritten),
     ]
 }
 
 fn rewritten(_: &Call) -> Result<ArrayRef> {
-    internal_err!("internal error: NULLIF, IF or TYPEOF was not rewritten during type coercion")
+    internal_err!("internal error: a function without a kernel was not rewritten")
 }
 
 /// Only where the arguments behind the first cannot fail; see `exec::build::call`.

@@ -2,22 +2,20 @@
 
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, AsArray};
+use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::compute::cast;
-use arrow::datatypes::{
-    DataType, Decimal128Type, DurationMillisecondType, Float32Type, Float64Type, Int8Type,
-    Int16Type, Int32Type, Int64Type, IntervalYearMonthType,
-};
+use arrow::datatypes::{DataType, Decimal128Type, Float32Type, Float64Type, Int32Type, Int64Type};
 use datafusion_common::{Result, exec_err, plan_err};
 use rand::RngExt;
 use weir_dataflow::types::LogicalType;
 
 use super::call::{Call, numbers, try_numbers};
 use super::function::{Function, Kernel};
+use super::integers::{self, Overflow, does_not_fit, narrow};
 use super::params::{Argument, Param, Returns};
 use super::random::JavaRandom;
 use crate::coerce::types::{is_interval, is_numeric, is_temporal, round_result};
-use crate::value::{decimal, floating};
+use crate::value::decimal;
 
 use LogicalType as T;
 
@@ -144,67 +142,29 @@ fn number_or_interval(arguments: &[Argument]) -> Result<LogicalType> {
 
 fn abs(call: &Call) -> Result<ArrayRef> {
     let (array, _) = call.raw(0)?;
-    let array = match array.data_type() {
-        DataType::Int8 => Arc::new(
-            array
-                .as_primitive::<Int8Type>()
-                .unary::<_, Int8Type>(i8::wrapping_abs),
-        ) as ArrayRef,
-        DataType::Int16 => Arc::new(
-            array
-                .as_primitive::<Int16Type>()
-                .unary::<_, Int16Type>(i16::wrapping_abs),
-        ),
-        DataType::Int32 => Arc::new(
-            array
-                .as_primitive::<Int32Type>()
-                .unary::<_, Int32Type>(i32::wrapping_abs),
-        ),
-        DataType::Int64 => Arc::new(
-            array
-                .as_primitive::<Int64Type>()
-                .unary::<_, Int64Type>(i64::wrapping_abs),
-        ),
-        DataType::Float32 => Arc::new(
-            array
-                .as_primitive::<Float32Type>()
-                .unary::<_, Float32Type>(f32::abs),
-        ),
-        DataType::Float64 => Arc::new(
-            array
-                .as_primitive::<Float64Type>()
-                .unary::<_, Float64Type>(f64::abs),
-        ),
+    Ok(match array.data_type() {
+        DataType::Float32 => {
+            let floats = array.as_primitive::<Float32Type>();
+            Arc::new(floats.unary::<_, Float32Type>(f32::abs))
+        }
+        DataType::Float64 => unary(call, f64::abs)?,
         DataType::Decimal128(..) => {
             let abs = array
                 .as_primitive::<Decimal128Type>()
-                .unary::<_, Decimal128Type>(i128::abs);
+                .unary::<_, Decimal128Type>(i128::wrapping_abs);
             Arc::new(abs.with_data_type(array.data_type().clone()))
         }
-        DataType::Duration(_) => Arc::new(
-            array
-                .as_primitive::<DurationMillisecondType>()
-                .unary::<_, DurationMillisecondType>(i64::wrapping_abs),
-        ),
-        _ => Arc::new(
-            array
-                .as_primitive::<IntervalYearMonthType>()
-                .unary::<_, IntervalYearMonthType>(i32::wrapping_abs),
-        ),
-    };
-    Ok(array)
+        _ => integers::abs(call, Overflow::Fail)?,
+    })
 }
 
 fn sign(call: &Call) -> Result<ArrayRef> {
     let rows = call.rows;
     match call.data_type(0)?.clone() {
-        DataType::Decimal128(precision, scale) => {
+        DataType::Decimal128(_, scale) => {
             let x = call.primitive::<Decimal128Type>(0)?;
-            // Up to 18 digits Flink gives a 1 even if the type has no digit in front of the point.
-            let one = match precision {
-                0..=18 => decimal::pow10(i32::from(scale)),
-                _ => decimal::rescale(1, 0, scale, precision),
-            };
+            // The result is 1 even if the type has no digit in front of the point.
+            let one = decimal::pow10(i32::from(scale));
             let signs =
                 numbers::<Decimal128Type>(rows, |row| x.get(row)?.signum().checked_mul(one?))?;
             Ok(Arc::new(
@@ -255,6 +215,17 @@ impl Rounding {
             Self::Ceiling => -(-value).div_euclid(divisor),
         }
     }
+
+    /// Rounds away the last `digits` digits; `None` on an overflow.
+    fn clear(self, value: i128, digits: i64) -> Option<i128> {
+        if digits <= 0 {
+            return Some(value);
+        }
+        match decimal::pow10(digits.min(i32::MAX.into()) as i32) {
+            Some(power) => self.divide(value, power).checked_mul(power),
+            None => Some(0),
+        }
+    }
 }
 
 /// ROUND and TRUNCATE of a DECIMAL lose digits of the type; where the digits are no literal they stay.
@@ -282,7 +253,6 @@ fn round(call: &Call, rounding: Rounding) -> Result<ArrayRef> {
             let doubles = cast(&call.array(0)?, &DataType::Float64)?;
             let doubles = doubles.as_primitive::<Float64Type>();
             let rounded = numbers::<Float64Type>(call.rows, |row| {
-                use arrow::array::Array;
                 let digits = digit(row)?;
                 doubles
                     .is_valid(row)
@@ -293,64 +263,32 @@ fn round(call: &Call, rounding: Rounding) -> Result<ArrayRef> {
         _ => {
             let longs = cast(&call.array(0)?, &DataType::Int64)?;
             let longs = longs.as_primitive::<Int64Type>();
-            let rounded = numbers::<Int64Type>(call.rows, |row| {
-                use arrow::array::Array;
+            let rounded = try_numbers::<Int64Type>(call.rows, |row| {
                 let digits = digit(row)?;
-                longs
-                    .is_valid(row)
-                    .then(|| round_long(longs.value(row), digits, rounding))
+                longs.is_valid(row).then(|| {
+                    let rounded = rounding.clear(longs.value(row).into(), -i64::from(digits));
+                    let rounded = rounded.and_then(|rounded| rounded.try_into().ok());
+                    rounded.ok_or_else(|| does_not_fit(&call.returns))
+                })
             })?;
-            narrowed(&rounded, &call.returns)
+            narrow(&rounded, &call.returns, Overflow::Fail)
         }
     }
 }
 
-/// To the integer type of the result, as Java's `intValue` cuts.
-fn narrowed(longs: &ArrayRef, to: &DataType) -> Result<ArrayRef> {
-    let longs = longs.as_primitive::<Int64Type>();
-    Ok(match to {
-        DataType::Int8 => Arc::new(longs.unary::<_, Int8Type>(|v| v as i8)),
-        DataType::Int16 => Arc::new(longs.unary::<_, Int16Type>(|v| v as i16)),
-        DataType::Int32 => Arc::new(longs.unary::<_, Int32Type>(|v| v as i32)),
-        _ => Arc::new(longs.clone()),
-    })
-}
-
-fn round_long(value: i64, digits: i32, rounding: Rounding) -> i64 {
-    if digits >= 0 {
-        return value;
-    }
-    let Some(power) = decimal::pow10(-digits) else {
-        return 0;
-    };
-    (rounding.divide(i128::from(value), power) * power) as i64
-}
-
 /// By the decimal digits that the number is written with, not by its binary ones.
 fn round_double(value: f64, digits: i32, rounding: Rounding) -> f64 {
-    if !value.is_finite() || digits > 20 || value.abs() >= 1e18 && digits >= 0 {
-        return value;
-    }
-    let digits = digits.max(-20);
-    let mut text = String::with_capacity(32);
-    floating::write_f64(&mut text, value);
-    const SCALE: i8 = 18;
-    let Some(unscaled) = decimal::parse(&text, 38, SCALE).flatten() else {
-        return value;
+    let rounded = || {
+        let text = format!("{value:e}");
+        let (mantissa, exponent) = text.split_once('e')?;
+        // A DOUBLE is written with at most 17 digits.
+        let unscaled = decimal::parse(mantissa, 38, 16)??;
+        let exponent = exponent.parse::<i64>().ok()? - 16;
+        let kept = rounding.clear(unscaled, -i64::from(digits) - exponent)?;
+        format!("{kept}e{exponent}").parse().ok()
     };
-    if digits >= i32::from(SCALE) {
-        return value;
-    }
-    let Some(power) = decimal::pow10(i32::from(SCALE) - digits) else {
-        return 0.0;
-    };
-    let rounded = rounding.divide(unscaled, power);
-    if digits >= 0 {
-        decimal::to_f64(rounded, digits as i8)
-    } else {
-        let factor = decimal::pow10(-digits).unwrap_or(0);
-        rounded.saturating_mul(factor) as f64
-    }
+    // Infinities and NaN have no digits.
+    rounded().unwrap_or(value)
 }
 
 fn round_decimal(
@@ -363,18 +301,10 @@ fn round_decimal(
         return exec_err!("the result type of rounding a DECIMAL must be a DECIMAL");
     };
     let x = call.primitive::<Decimal128Type>(0)?;
-    let rounded = numbers::<Decimal128Type>(call.rows, |row| {
-        let (value, digits) = (x.get(row)?, digit(row)?);
-        let by = i32::from(from) - digits;
-        let kept = if by <= 0 {
-            value
-        } else {
-            match decimal::pow10(by) {
-                Some(power) => rounding.divide(value, power).checked_mul(power)?,
-                None => 0,
-            }
-        };
-        decimal::rescale(kept, from, to, precision)
+    let rounded = try_numbers::<Decimal128Type>(call.rows, |row| {
+        let kept = rounding.clear(x.get(row)?, i64::from(from) - i64::from(digit(row)?));
+        let kept = kept.and_then(|kept| decimal::rescale(kept, from, to, precision));
+        Some(kept.ok_or_else(|| does_not_fit(&call.returns)))
     })?;
     let rounded = rounded.as_primitive::<Decimal128Type>().clone();
     Ok(Arc::new(rounded.with_data_type(call.returns.clone())))
@@ -479,7 +409,7 @@ mod tests {
         check(vec![
             ("ABS", args![-5], "5"),
             ("ABS", args![-5i64], "5"),
-            ("ABS", args![i32::MIN], "-2147483648"),
+            ("ABS", args![i32::MIN], "ERROR"),
             ("ABS", args![dec("-1.50", 5, 2)], "1.50"),
             ("ABS", args![-1.5], "1.5"),
             ("ABS", args![day_time(-1000)], "+0 00:00:01.000"),
@@ -493,6 +423,13 @@ mod tests {
             ("ROUND", args![dec("-12.345", 5, 3), fixed(2)], "-12.35"),
             ("ROUND", args![dec("12.5", 3, 1)], "13"),
             ("ROUND", args![125, -1], "130"),
+            ("ROUND", args![i32::MAX, -1], "ERROR"),
+            ("ROUND", args![i64::MAX, -1], "ERROR"),
+            ("ROUND", args![125, i32::MIN], "0"),
+            ("ROUND", args![dec("99.9", 3, 1), 0], "ERROR"),
+            ("ROUND", args![1.26e25, -24], "1.3E25"),
+            ("ROUND", args![1.26e-25, 26], "1.3E-25"),
+            ("ROUND", args![f64::NAN, 1], "NaN"),
             ("ROUND", args![2.5], "3.0"),
             ("ROUND", args![-2.5], "-3.0"),
             ("ROUND", args![1.005, 2], "1.01"),

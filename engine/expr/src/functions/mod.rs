@@ -14,6 +14,7 @@ mod format;
 mod function;
 mod hash;
 mod inet;
+mod integers;
 mod json;
 mod json_build;
 mod json_documents;
@@ -43,6 +44,8 @@ use datafusion_expr::ScalarUDF;
 pub(crate) use arithmetic::is_native;
 pub use clock::{set_processing_time, set_watermark};
 pub use function::Function;
+pub(crate) use integers::WRAPPING;
+pub use integers::{NEGATE, without_wrapping};
 pub(crate) use params::Argument;
 pub(crate) use random::Sequence;
 
@@ -58,6 +61,7 @@ static ALL: LazyLock<Vec<Arc<ScalarUDF>>> = LazyLock::new(|| {
         format::functions(),
         hash::functions(),
         inet::functions(),
+        integers::functions(),
         json::functions(),
         json_build::functions(),
         like::functions(),

@@ -1,7 +1,5 @@
 //! Dates, times and timestamps plus or minus intervals.
 
-use std::sync::Arc;
-
 use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::datatypes::{
     ArrowPrimitiveType, DataType, Date32Type, DurationMillisecondType, IntervalUnit,
@@ -10,7 +8,8 @@ use arrow::datatypes::{
 };
 use datafusion_common::{Result, exec_err};
 
-use super::call::{Call, Numbers, numbers};
+use super::call::{Call, Numbers, try_numbers};
+use super::integers::{self, Overflow, does_not_fit, relabel};
 use crate::value::calendar::{MILLIS_PER_DAY, add_months};
 
 /// Argument `point` moved by argument `interval`, backwards if `negative`.
@@ -50,17 +49,12 @@ fn shift_array(
     };
     let rows = call.rows;
     let shifted = match array.data_type() {
-        DataType::Date32 => {
-            let days = view::<Date32Type>(array, constant);
-            numbers::<Date32Type>(rows, |row| {
-                let day = i64::from(days.get(row)?);
-                i32::try_from(by.day(row, day)?).ok()
-            })
-        }
+        DataType::Date32 => by.apply::<Date32Type>(view(array, constant), rows, |day, step| {
+            i32::try_from(step.day(day.into())).ok()
+        }),
         DataType::Time32(TimeUnit::Millisecond) => {
-            let times = view::<Time32MillisecondType>(array, constant);
-            numbers::<Time32MillisecondType>(rows, |row| {
-                let moved = by.units(row, i64::from(times.get(row)?), 1000)?;
+            by.apply::<Time32MillisecondType>(view(array, constant), rows, |time, step| {
+                let moved = step.units(time.into(), 1000)?;
                 Some(moved.rem_euclid(MILLIS_PER_DAY) as i32)
             })
         }
@@ -78,15 +72,6 @@ fn shift_array(
     relabel(shifted, &call.returns)
 }
 
-/// Builders know no time zone; the bits are right already.
-fn relabel(array: ArrayRef, data_type: &DataType) -> Result<ArrayRef> {
-    if array.data_type() == data_type {
-        return Ok(array);
-    }
-    let data = array.to_data().into_builder().data_type(data_type.clone());
-    Ok(arrow::array::make_array(data.build()?))
-}
-
 fn view<P: ArrowPrimitiveType>(array: &ArrayRef, constant: bool) -> Numbers<'_, P> {
     Numbers {
         array: array.as_primitive::<P>(),
@@ -101,15 +86,16 @@ fn timestamps<P: ArrowPrimitiveType<Native = i64>>(
     by: &By,
     per_second: i64,
 ) -> Result<ArrayRef> {
-    let points = view::<P>(array, constant);
-    if let (false, Some(millis)) = (constant, by.constant_millis()) {
-        let delta = millis.wrapping_mul(per_second / 1000);
-        let moved = points
-            .array
-            .unary::<_, P>(|value| value.wrapping_add(delta));
-        return Ok(Arc::new(moved));
+    let delta = by
+        .constant_millis()
+        .and_then(|millis| millis.checked_mul(per_second / 1000));
+    if let (false, Some(delta)) = (constant, delta) {
+        let moved = move |value: i64| value.overflowing_add(delta);
+        return integers::each::<P, P>(array, &P::DATA_TYPE, Overflow::Fail, moved);
     }
-    numbers::<P>(rows, |row| by.units(row, points.get(row)?, per_second))
+    by.apply::<P>(view(array, constant), rows, |point, step| {
+        step.units(point, per_second)
+    })
 }
 
 /// An interval a row.
@@ -118,35 +104,58 @@ enum By<'a> {
     Millis(Numbers<'a, DurationMillisecondType>, i64),
 }
 
+/// The interval of one row, with its sign.
+#[derive(Clone, Copy)]
+enum Step {
+    Months(i64),
+    Millis(i128),
+}
+
 impl By<'_> {
     /// The one day-time interval of all rows.
     fn constant_millis(&self) -> Option<i64> {
         match self {
-            Self::Millis(millis, sign) if millis.constant => Some(millis.get(0)? * sign),
+            Self::Millis(millis, sign) if millis.constant => millis.get(0)?.checked_mul(*sign),
             _ => None,
         }
     }
 
-    fn day(&self, row: usize, day: i64) -> Option<i64> {
-        Some(match self {
-            Self::Months(months, sign) => add_months(day, i64::from(months.get(row)?) * sign),
-            Self::Millis(millis, sign) => day + millis.get(row)? * sign / MILLIS_PER_DAY,
+    /// `moved` returns `None` for a result that is out of range.
+    fn apply<P: ArrowPrimitiveType>(
+        &self,
+        points: Numbers<'_, P>,
+        rows: usize,
+        moved: impl Fn(P::Native, Step) -> Option<P::Native>,
+    ) -> Result<ArrayRef> {
+        try_numbers::<P>(rows, |row| {
+            let step = match self {
+                Self::Months(months, sign) => Step::Months(i64::from(months.get(row)?) * sign),
+                Self::Millis(millis, sign) => {
+                    Step::Millis(i128::from(millis.get(row)?) * i128::from(*sign))
+                }
+            };
+            Some(moved(points.get(row)?, step).ok_or_else(|| does_not_fit(&P::DATA_TYPE)))
         })
     }
+}
 
-    fn units(&self, row: usize, value: i64, per_second: i64) -> Option<i64> {
+impl Step {
+    fn day(self, day: i64) -> i64 {
         match self {
-            Self::Millis(millis, sign) => {
-                Some(value.wrapping_add(millis.get(row)? * sign * (per_second / 1000)))
-            }
-            Self::Months(months, sign) => {
-                let per_day = 86_400 * per_second;
-                let day = value.div_euclid(per_day);
-                let moved = add_months(day, i64::from(months.get(row)?) * sign);
-                moved
-                    .checked_mul(per_day)?
-                    .checked_add(value.rem_euclid(per_day))
-            }
+            Self::Months(months) => add_months(day, months),
+            Self::Millis(millis) => day + (millis / i128::from(MILLIS_PER_DAY)) as i64,
         }
+    }
+
+    fn units(self, value: i64, per_second: i64) -> Option<i64> {
+        let per_day = 86_400 * per_second;
+        let delta = match self {
+            Self::Millis(millis) => millis * i128::from(per_second / 1000),
+            Self::Months(months) => {
+                let day = value.div_euclid(per_day);
+                i128::from(add_months(day, months) - day) * i128::from(per_day)
+            }
+        };
+        i64::try_from(i128::from(value) + delta).ok()
     }
 }

@@ -1,4 +1,4 @@
-//! DECIMAL as an unscaled i128 with a scale. Rounding is HALF_UP, as in Flink; what does not fit becomes `None` (NULL).
+//! DECIMAL as an unscaled i128 with a scale. Rounding is HALF_UP, as in Flink; a result that does not fit is `None`.
 
 use std::borrow::Cow;
 use std::fmt::Write;

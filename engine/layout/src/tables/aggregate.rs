@@ -264,6 +264,9 @@ pub fn stored_calls(
         | CallPlan::Python(main)
         | CallPlan::Values(main)
         | CallPlan::Multiset { bag: main, .. }
+        | CallPlan::Unread(main)
+        | CallPlan::Variance(_, main)
+        | CallPlan::VarianceOfSums { squares: main, .. }
         | CallPlan::SquaredDistances(main)) = call;
         let main = &calls.aggregates.parts.primitives[*main];
         if has(main)? {
@@ -278,6 +281,11 @@ pub fn stored_calls(
         Ok(match call {
             _ if has_seen_values => Stored::Mixed,
             CallPlan::Avg { .. } | CallPlan::SquaredDistances(_) if has_count => Stored::Mixed,
+            CallPlan::VarianceOfSums { sum, .. }
+                if has(&calls.aggregates.parts.primitives[*sum])? =>
+            {
+                Stored::Mixed
+            }
             CallPlan::Sum { .. } if has_count => Stored::Zero,
             _ if main.kind == PrimitiveKind::Count => Stored::Zero,
             _ => Stored::Nothing,

@@ -1,5 +1,7 @@
 //! One primitive's accumulators, a slot each.
 
+use std::convert::identity;
+
 use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::buffer::NullBuffer;
 use arrow::datatypes::{DataType, Int64Type};
@@ -8,28 +10,24 @@ use weir_dataflow::{Error, Result};
 use weir_layout::tables::Placement;
 
 use super::collection::Collection;
-use super::distances::{self, Distances};
+use super::distances::Distances;
 use super::multiset::Multiset;
+use super::sums::Sums;
 use super::texts::Texts;
 use super::values::{
-    Layout, Values, bytes_at, from_bytes, from_floats, from_ints, from_wide, some_nulls,
+    Layout, Values, bytes_at, float_order, from_bytes, from_floats, from_ints, from_wide,
+    some_nulls,
 };
 use crate::codec::{Reader, put_bytes, put_signed};
-
-/// A decimal sum that left 38 digits: it stays NULL.
-pub(super) const OVERFLOW: i128 = i128::MAX;
-const DECIMAL_BOUND: i128 = 10i128.pow(38);
 
 /// Accumulators of one primitive.
 pub enum Column {
     Count(Vec<i64>),
-    SumInt(Vec<i64>),
-    SumFloat(Vec<f64>),
-    SumWide(Vec<i128>, DataType),
+    Sum(Sums),
     Pick(Pick),
     /// MIN or MAX over an input that retracts.
     Multiset(Multiset),
-    SquaredDistances(Vec<Distances>, DataType),
+    SquaredDistances(Distances),
     Collection(Collection),
 }
 
@@ -72,15 +70,6 @@ pub(super) fn each(slots: &[u32], weights: Weights<'_>, mut visit: impl FnMut(us
     }
 }
 
-pub(super) fn add_wide(sum: &mut i128, value: i128) {
-    if *sum != OVERFLOW {
-        *sum = sum
-            .checked_add(value)
-            .filter(|sum| sum.abs() < DECIMAL_BOUND)
-            .unwrap_or(OVERFLOW);
-    }
-}
-
 pub(super) fn mismatch() -> Error {
     Error::Internal("an accumulator got values of another type".to_owned())
 }
@@ -93,14 +82,12 @@ impl Column {
     pub fn new(kind: PrimitiveKind, storage: &DataType, placement: Placement) -> Result<Self> {
         Ok(match (kind, Layout::of(storage)) {
             (PrimitiveKind::Count, _) => Self::Count(Vec::new()),
-            (PrimitiveKind::Sum, Layout::Int) => Self::SumInt(Vec::new()),
-            (PrimitiveKind::Sum, Layout::Float) => Self::SumFloat(Vec::new()),
-            (PrimitiveKind::Sum, _) => Self::SumWide(Vec::new(), storage.clone()),
+            (PrimitiveKind::Sum, _) => Self::Sum(Sums::new(storage)),
             _ if placement == Placement::Multiset => {
                 Self::Multiset(Multiset::new(kind == PrimitiveKind::Max, storage.clone()))
             }
             (PrimitiveKind::SquaredDistances, _) => {
-                Self::SquaredDistances(Vec::new(), storage.clone())
+                Self::SquaredDistances(Distances::Rounded(Vec::new(), storage.clone()))
             }
             _ if placement == Placement::Collection => {
                 Self::Collection(Collection::new(kind, storage)?)
@@ -122,12 +109,11 @@ impl Column {
     /// Makes slots up to `length`, of nothing.
     pub fn grow(&mut self, length: usize) {
         match self {
-            Self::Count(v) | Self::SumInt(v) => v.resize(length, 0),
-            Self::SumFloat(v) => v.resize(length, 0.0),
-            Self::SumWide(v, _) => v.resize(length, 0),
+            Self::Count(v) => v.resize(length, 0),
+            Self::Sum(sums) => sums.grow(length),
             Self::Pick(pick) => pick.grow(length),
             Self::Multiset(multiset) => multiset.grow(length),
-            Self::SquaredDistances(v, _) => v.resize(length, Distances::default()),
+            Self::SquaredDistances(groups) => groups.grow(length),
             Self::Collection(collection) => collection.grow(length),
         }
     }
@@ -135,12 +121,11 @@ impl Column {
     /// Back to nothing.
     pub fn reset(&mut self, slot: usize) {
         match self {
-            Self::Count(v) | Self::SumInt(v) => v[slot] = 0,
-            Self::SumFloat(v) => v[slot] = 0.0,
-            Self::SumWide(v, _) => v[slot] = 0,
+            Self::Count(v) => v[slot] = 0,
+            Self::Sum(sums) => sums.reset(slot),
             Self::Pick(pick) => pick.seen[slot] = false,
             Self::Multiset(multiset) => multiset.reset(slot),
-            Self::SquaredDistances(v, _) => v[slot] = Distances::default(),
+            Self::SquaredDistances(groups) => groups.reset(slot),
             Self::Collection(collection) => collection.reset(slot),
         }
     }
@@ -162,14 +147,6 @@ impl Column {
         let argument = argument.ok_or_else(mismatch)?;
         match self {
             Self::Collection(collection) => collection.update(slots, weights, argument),
-            Self::SquaredDistances(groups, _) => {
-                let values = distances::floats(argument)?;
-                each(slots, weights, |row, slot, weight| match weight {
-                    1.. => groups[slot].add(values.value(row)),
-                    _ => groups[slot].take(values.value(row)),
-                });
-                Ok(())
-            }
             _ => self.update_values(slots, weights, &Values::of(argument)?),
         }
     }
@@ -181,21 +158,9 @@ impl Column {
         values: &Values<'_>,
     ) -> Result<()> {
         match (self, values) {
-            (Self::SumInt(sums), Values::Int(values)) => {
-                each(slots, weights, |row, slot, weight| {
-                    sums[slot] =
-                        sums[slot].wrapping_add(values[row].wrapping_mul(i64::from(weight)));
-                })
-            }
-            (Self::SumFloat(sums), Values::Float(values)) => {
-                each(slots, weights, |row, slot, weight| {
-                    sums[slot] += values[row] * f64::from(weight);
-                })
-            }
-            (Self::SumWide(sums, _), Values::Wide(values)) => {
-                each(slots, weights, |row, slot, weight| {
-                    add_wide(&mut sums[slot], values[row] * i128::from(weight));
-                })
+            (Self::Sum(sums), values) => return sums.update(slots, weights, values),
+            (Self::SquaredDistances(groups), values) => {
+                return groups.update(slots, weights, values);
             }
             (Self::Pick(pick), values) => return pick.update(slots, weights, values),
             (Self::Multiset(multiset), values) => {
@@ -220,21 +185,8 @@ impl Column {
                 Ok(())
             }
             Self::Collection(collection) => collection.merge(slots, partial),
-            Self::SquaredDistances(groups, _) => {
-                let others = distances::scatter(partial)?;
-                each(slots, None, |row, slot, _| groups[slot].merge(others[row]));
-                Ok(())
-            }
-            Self::SumWide(sums, _) if partial.null_count() > 0 => {
-                let Values::Wide(values) = Values::of(partial)? else {
-                    return Err(mismatch());
-                };
-                each(slots, None, |row, slot, _| match partial.is_null(row) {
-                    true => sums[slot] = OVERFLOW,
-                    false => add_wide(&mut sums[slot], values[row]),
-                });
-                Ok(())
-            }
+            Self::SquaredDistances(groups) => groups.merge(slots, partial),
+            Self::Sum(sums) => sums.merge(slots, partial),
             _ => {
                 let weights = partial
                     .nulls()
@@ -258,50 +210,38 @@ impl Column {
         Ok(())
     }
 
-    /// Accumulators of slots as a column of the storage type. NULL is what has not seen a value, and a decimal sum that overflowed.
+    /// Accumulators of slots as a column. It has the storage type, unless that cannot hold a sum. NULL is what has not seen a value.
     pub fn gather(&self, slots: &[u32]) -> Result<ArrayRef> {
         let at = slots.iter().map(|slot| *slot as usize);
         match self {
-            Self::Count(v) | Self::SumInt(v) => {
-                from_ints(at.map(|slot| v[slot]).collect(), None, &DataType::Int64)
-            }
-            Self::SumFloat(v) => {
-                from_floats(at.map(|slot| v[slot]).collect(), None, &DataType::Float64)
-            }
-            Self::SumWide(v, data_type) => {
-                let nulls = some_nulls(at.clone().map(|slot| v[slot] != OVERFLOW));
-                let values = at.map(|slot| if v[slot] == OVERFLOW { 0 } else { v[slot] });
-                from_wide(values.collect(), nulls, data_type)
-            }
+            Self::Count(v) => from_ints(at.map(|slot| v[slot]).collect(), None, &DataType::Int64),
+            Self::Sum(sums) => Ok(sums.gather(slots)),
             Self::Pick(pick) => pick.gather(slots),
             Self::Multiset(multiset) => multiset.gather(slots),
-            Self::SquaredDistances(v, data_type) => {
-                distances::gather(at.map(|slot| v[slot]), data_type)
-            }
+            Self::SquaredDistances(groups) => groups.gather(slots),
             Self::Collection(collection) => collection.gather(slots),
         }
     }
 
-    /// A slot's bytes in a value of keyed state.
-    pub fn encode(&self, slot: usize, out: &mut Vec<u8>) {
+    /// A slot's bytes in a value of keyed state. Returns whether they are [extended](weir_layout::extended).
+    pub fn encode(&self, slot: usize, out: &mut Vec<u8>) -> bool {
         match self {
-            Self::Count(v) | Self::SumInt(v) => put_signed(v[slot], out),
-            Self::SumFloat(v) => out.extend_from_slice(&v[slot].to_le_bytes()),
-            Self::SumWide(v, _) => out.extend_from_slice(&v[slot].to_le_bytes()),
+            Self::Count(v) => put_signed(v[slot], out),
+            Self::Sum(sums) => return sums.encode(slot, out),
             Self::Pick(pick) => pick.encode(slot, out),
-            Self::SquaredDistances(v, _) => v[slot].encode(out),
+            Self::SquaredDistances(groups) => return groups.encode(slot, out),
             Self::Multiset(_) | Self::Collection(_) => {}
         }
+        false
     }
 
     /// From [`Self::encode`].
     pub fn decode(&mut self, slot: usize, reader: &mut Reader<'_>) -> Result<()> {
         match self {
-            Self::Count(v) | Self::SumInt(v) => v[slot] = reader.signed()?,
-            Self::SumFloat(v) => v[slot] = f64::from_le_bytes(reader.array()?),
-            Self::SumWide(v, _) => v[slot] = i128::from_le_bytes(reader.array()?),
+            Self::Count(v) => v[slot] = reader.signed()?,
+            Self::Sum(sums) => sums.decode(slot, reader)?,
             Self::Pick(pick) => pick.decode(slot, reader)?,
-            Self::SquaredDistances(v, _) => v[slot] = Distances::decode(reader)?,
+            Self::SquaredDistances(groups) => groups.decode(slot, reader)?,
             Self::Multiset(_) | Self::Collection(_) => {}
         }
         Ok(())
@@ -310,12 +250,11 @@ impl Column {
     /// Bytes in memory.
     pub fn memory(&self) -> usize {
         match self {
-            Self::Count(v) | Self::SumInt(v) => v.capacity() * 8,
-            Self::SumFloat(v) => v.capacity() * 8,
-            Self::SumWide(v, _) => v.capacity() * 16,
+            Self::Count(v) => v.capacity() * 8,
+            Self::Sum(sums) => sums.memory(),
             Self::Pick(pick) => pick.memory(),
             Self::Multiset(multiset) => multiset.memory(),
-            Self::SquaredDistances(v, _) => v.capacity() * size_of::<Distances>(),
+            Self::SquaredDistances(groups) => groups.memory(),
             Self::Collection(collection) => collection.memory(),
         }
     }
@@ -366,21 +305,22 @@ fn present_weights(nulls: &NullBuffer) -> Vec<i8> {
     nulls.iter().map(i8::from).collect()
 }
 
-fn pick_values<T: Copy + PartialOrd>(
+fn pick_values<T: Copy, Key: Ord>(
     (rule, seen): (PrimitiveKind, &mut [bool]),
     store: &mut [T],
     (slots, weights): (&[u32], Weights<'_>),
     values: &[T],
+    key: impl Fn(T) -> Key,
 ) {
     each(slots, weights, |row, slot, _| {
-        if !seen[slot] || replaces(rule, values[row], store[slot]) {
+        if !seen[slot] || replaces(rule, key(values[row]), key(store[slot])) {
             (store[slot], seen[slot]) = (values[row], true);
         }
     });
 }
 
 #[inline]
-fn replaces<T: PartialOrd>(rule: PrimitiveKind, new: T, old: T) -> bool {
+fn replaces<T: Ord>(rule: PrimitiveKind, new: T, old: T) -> bool {
     match rule {
         PrimitiveKind::Min => new < old,
         PrimitiveKind::Max => new > old,
@@ -402,9 +342,15 @@ impl Pick {
     fn update(&mut self, slots: &[u32], weights: Weights<'_>, values: &Values<'_>) -> Result<()> {
         let (own, rows) = ((self.rule, self.seen.as_mut_slice()), (slots, weights));
         match (&mut self.store, values) {
-            (Store::Int(store), Values::Int(values)) => pick_values(own, store, rows, values),
-            (Store::Float(store), Values::Float(values)) => pick_values(own, store, rows, values),
-            (Store::Wide(store), Values::Wide(values)) => pick_values(own, store, rows, values),
+            (Store::Int(store), Values::Int(values)) => {
+                pick_values(own, store, rows, values, identity)
+            }
+            (Store::Float(store), Values::Float(values)) => {
+                pick_values(own, store, rows, values, float_order)
+            }
+            (Store::Wide(store), Values::Wide(values)) => {
+                pick_values(own, store, rows, values, identity)
+            }
             (Store::Bytes(store), Values::Bytes { offsets, bytes }) => {
                 each(slots, weights, |row, slot, _| {
                     let new = bytes_at(offsets, bytes, row);

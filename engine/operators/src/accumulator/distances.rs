@@ -1,177 +1,150 @@
-//! The sum of the squares of the values' distances from their mean, by Welford's algorithm: what variances are made of.
+//! The sums of the squared distances from the mean, which variances are made of.
 
-use std::sync::Arc;
+use arrow::array::{ArrayRef, AsArray};
+use arrow::datatypes::DataType;
+use weir_dataflow::Result;
 
-use arrow::array::{ArrayRef, AsArray, Float64Array, Int64Array, StructArray};
-use arrow::compute::cast;
-use arrow::datatypes::{DataType, Float64Type, Int64Type};
-use weir_dataflow::{Error, Result};
-
-use super::column::mismatch;
+use super::column::{Weights, each, mismatch};
+use super::moments::{Moments, Scale};
+use super::sums::{extension, put_extension};
+use super::values::{Layout, Values, encoded};
+use super::welford::{self, Welford};
 use crate::codec::{Reader, put_signed};
 
-/// The values of one group.
-#[derive(Debug, Clone, Copy, Default, PartialEq)]
-pub struct Distances {
-    count: i64,
-    mean: f64,
-    squares: f64,
+/// The squares of floats seldom fit without an allocation.
+const MOMENTS_BYTES: usize = size_of::<Moments>() + 96;
+
+/// One for each slot. Both forms read the state of the other.
+pub enum Distances {
+    /// Of floats that are never retracted, and of the partial results of a LOCAL phase.
+    Rounded(Vec<Welford>, DataType),
+    Exact(Vec<Moments>, Scale),
 }
 
 impl Distances {
-    /// A value more.
-    pub fn add(&mut self, value: f64) {
-        self.count += 1;
-        if self.count <= 0 {
-            return;
+    pub fn grow(&mut self, length: usize) {
+        match self {
+            Self::Rounded(groups, _) => groups.resize(length, Welford::default()),
+            Self::Exact(groups, _) => groups.resize_with(length, Moments::default),
         }
-        let before = value - self.mean;
-        self.mean += before / self.count as f64;
-        self.squares += before * (value - self.mean);
     }
 
-    /// A value is taken back.
-    pub fn take(&mut self, value: f64) {
-        self.count -= 1;
-        match self.count {
-            1.. => {
-                let before = value - self.mean;
-                self.mean -= before / self.count as f64;
-                self.squares -= before * (value - self.mean);
+    pub fn reset(&mut self, slot: usize) {
+        match self {
+            Self::Rounded(groups, _) => groups[slot] = Welford::default(),
+            Self::Exact(groups, _) => groups[slot] = Moments::default(),
+        }
+    }
+
+    pub fn memory(&self) -> usize {
+        match self {
+            Self::Rounded(groups, _) => groups.capacity() * size_of::<Welford>(),
+            Self::Exact(groups, _) => groups.capacity() * MOMENTS_BYTES,
+        }
+    }
+
+    pub fn update(
+        &mut self,
+        slots: &[u32],
+        weights: Weights<'_>,
+        values: &Values<'_>,
+    ) -> Result<()> {
+        match (self, values) {
+            (Self::Rounded(groups, _), Values::Float(values)) => {
+                each(slots, weights, |row, slot, _| groups[slot].add(values[row]));
             }
-            0 => *self = Self::default(),
-            _ => {}
+            (Self::Exact(groups, _), values) => each(slots, weights, |row, slot, weight| {
+                groups[slot].add(&values.exact(row), weight);
+            }),
+            _ => return Err(mismatch()),
+        }
+        Ok(())
+    }
+
+    pub fn gather(&self, slots: &[u32]) -> Result<ArrayRef> {
+        let at = slots.iter().map(|slot| *slot as usize);
+        match self {
+            Self::Rounded(_, storage) => self.gather_rounded(slots, storage),
+            Self::Exact(groups, _) => Ok(encoded(at, |slot, out| groups[slot].encode(out))),
         }
     }
 
-    /// The values of two groups.
-    pub fn merge(&mut self, other: Self) {
-        if other.count <= 0 {
-            self.count += other.count;
-            return;
+    /// Partial results in the storage type.
+    pub fn gather_rounded(&self, slots: &[u32], storage: &DataType) -> Result<ArrayRef> {
+        welford::gather(
+            slots.iter().map(|slot| self.rounded(*slot as usize)),
+            storage,
+        )
+    }
+
+    fn rounded(&self, slot: usize) -> Welford {
+        match self {
+            Self::Rounded(groups, _) => groups[slot],
+            Self::Exact(groups, scale) => groups[slot].rounded(*scale),
         }
-        if self.count == 0 {
-            *self = other;
-            return;
+    }
+
+    pub fn merge(&mut self, slots: &[u32], partial: &ArrayRef) -> Result<()> {
+        match self {
+            Self::Rounded(groups, _) => {
+                let others = welford::scatter(partial)?;
+                each(slots, None, |row, slot, _| groups[slot].merge(others[row]));
+            }
+            Self::Exact(groups, _) => {
+                for (row, slot) in slots.iter().enumerate() {
+                    groups[*slot as usize].merge(&moments_at(partial, row)?);
+                }
+            }
         }
-        let (ours, theirs) = (self.count as f64, other.count as f64);
-        let count = self.count + other.count;
-        let apart = other.mean - self.mean;
-        *self = Self {
-            count,
-            mean: self.mean + theirs / count as f64 * apart,
-            squares: self.squares + other.squares + ours * theirs / count as f64 * apart * apart,
+        Ok(())
+    }
+
+    /// Returns whether the last of the three stored numbers is extended.
+    pub fn encode(&self, slot: usize, out: &mut Vec<u8>) -> bool {
+        let rounded = self.rounded(slot);
+        put_signed(rounded.count, out);
+        out.extend_from_slice(&rounded.mean.to_le_bytes());
+        let Self::Exact(groups, scale) = self else {
+            out.extend_from_slice(&rounded.squares.to_le_bytes());
+            return false;
         };
+        put_extension(Layout::Float, rounded.squares, out, |out| {
+            out.push(scale_byte(*scale));
+            groups[slot].encode(out);
+        });
+        true
     }
 
-    /// Bytes in a value of keyed state.
-    pub fn encode(&self, out: &mut Vec<u8>) {
-        put_signed(self.count, out);
-        out.extend_from_slice(&self.mean.to_le_bytes());
-        out.extend_from_slice(&self.squares.to_le_bytes());
-    }
-
-    /// From [`Self::encode`].
-    pub fn decode(reader: &mut Reader<'_>) -> Result<Self> {
-        Ok(Self {
-            count: reader.signed()?,
-            mean: f64::from_le_bytes(reader.array()?),
-            squares: f64::from_le_bytes(reader.array()?),
-        })
-    }
-}
-
-/// A column of numbers of any type as floats; what stands at a NULL is meaningless.
-pub fn floats(array: &ArrayRef) -> Result<Float64Array> {
-    Ok(cast(array, &DataType::Float64)?.as_primitive().clone())
-}
-
-/// Partial results.
-pub fn gather(groups: impl Iterator<Item = Distances>, data_type: &DataType) -> Result<ArrayRef> {
-    let DataType::Struct(fields) = data_type else {
-        return Err(mismatch());
-    };
-    let (mut counts, mut means, mut squares) = (Vec::new(), Vec::new(), Vec::new());
-    for group in groups {
-        counts.push(group.count);
-        means.push(group.mean);
-        squares.push(group.squares);
-    }
-    let columns: Vec<ArrayRef> = vec![
-        Arc::new(Int64Array::from(counts)),
-        Arc::new(Float64Array::from(means)),
-        Arc::new(Float64Array::from(squares)),
-    ];
-    Ok(Arc::new(StructArray::try_new(
-        fields.clone(),
-        columns,
-        None,
-    )?))
-}
-
-/// From [`gather`].
-pub fn scatter(partial: &ArrayRef) -> Result<Vec<Distances>> {
-    let columns = partial.as_struct_opt().ok_or_else(mismatch)?.columns();
-    let [counts, means, squares] = columns else {
-        return Err(mismatch());
-    };
-    let floats = |column: &ArrayRef| {
-        let floats = column.as_primitive_opt::<Float64Type>();
-        floats.map(|floats| floats.values().clone())
-    };
-    let counts = counts.as_primitive_opt::<Int64Type>();
-    match (counts, floats(means), floats(squares)) {
-        (Some(counts), Some(means), Some(squares)) => Ok(counts
-            .values()
-            .iter()
-            .zip(means.iter().zip(squares.iter()))
-            .map(|(count, (mean, squares))| Distances {
-                count: *count,
-                mean: *mean,
-                squares: *squares,
-            })
-            .collect()),
-        _ => Err(mismatch()),
+    pub fn decode(&mut self, slot: usize, reader: &mut Reader<'_>) -> Result<()> {
+        let (count, mean) = (reader.signed()?, f64::from_le_bytes(reader.array()?));
+        let (squares, mut exact) = match extension(Layout::Float, reader)? {
+            Some(extended) => extended,
+            None => (f64::from_le_bytes(reader.array()?), Reader(&[])),
+        };
+        let rounded = Welford {
+            count,
+            mean,
+            squares,
+        };
+        match self {
+            Self::Rounded(groups, _) => groups[slot] = rounded,
+            // An edit can change the type of the argument.
+            Self::Exact(groups, scale) if exact.0.first() == Some(&scale_byte(*scale)) => {
+                exact.byte()?;
+                groups[slot] = Moments::decode(&mut exact)?;
+            }
+            Self::Exact(groups, scale) => groups[slot] = Moments::of_rounded(rounded, *scale),
+        }
+        Ok(())
     }
 }
 
-/// The sums; NULL where nothing is counted, or where taking back has lost so many digits that it would be negative.
-pub fn results(partial: &ArrayRef, output: &DataType) -> Result<ArrayRef> {
-    if *output != DataType::Float64 {
-        return Err(Error::Config(format!(
-            "a sum of squared distances is DOUBLE, not {output}"
-        )));
-    }
-    let groups = scatter(partial)?.into_iter();
-    let sums =
-        groups.map(|group| (group.count > 0 && group.squares >= 0.0).then_some(group.squares));
-    Ok(Arc::new(sums.collect::<Float64Array>()))
+fn scale_byte(scale: Scale) -> u8 {
+    scale.map_or(u8::MAX, i8::unsigned_abs)
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn of(values: &[f64]) -> Distances {
-        let mut distances = Distances::default();
-        values.iter().for_each(|value| distances.add(*value));
-        distances
-    }
-
-    #[test]
-    fn merging_and_taking_back_give_what_counting_gives() {
-        let all = of(&[2.0, 4.0, 4.0, 4.0, 5.0, 5.0, 7.0, 9.0]);
-        assert!((all.squares - 32.0).abs() < 1e-9);
-        let mut merged = of(&[2.0, 4.0, 4.0]);
-        merged.merge(of(&[4.0, 5.0, 5.0, 7.0, 9.0]));
-        assert!((merged.squares - 32.0).abs() < 1e-9 && merged.count == 8);
-        merged.merge(Distances::default());
-        let mut less = merged;
-        less.add(100.0);
-        less.take(100.0);
-        assert!((less.squares - 32.0).abs() < 1e-6);
-        let mut none = of(&[3.0]);
-        none.take(3.0);
-        assert_eq!(none, Distances::default());
-    }
+/// One of the partial results of [`Distances::Exact`].
+pub fn moments_at(partial: &ArrayRef, row: usize) -> Result<Moments> {
+    let groups = partial.as_binary_opt::<i32>().ok_or_else(mismatch)?;
+    Moments::decode(&mut Reader(groups.value(row)))
 }

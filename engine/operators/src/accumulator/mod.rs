@@ -7,26 +7,34 @@ mod collection;
 mod column;
 mod distances;
 mod distinct;
+mod exact;
+mod moments;
 mod multiset;
 mod plan;
 pub mod python;
 mod result;
 mod scan;
+mod sums;
 mod texts;
 mod value_group;
 mod values;
+mod welford;
+
+use std::collections::BTreeSet;
 
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch};
+use arrow::compute::concat;
 use weir_dataflow::{Error, Result};
+use weir_layout::extended;
 
 pub use collection::Collection;
 pub use column::{Column, Weights};
 pub use distinct::{DistinctSet, NO_ENTRY};
 pub use plan::AggregatePlan;
-pub use result::results;
+pub use result::{Overflows, results};
 pub use values::from_ints;
 
-use crate::codec::Reader;
+use crate::codec::{Reader, VERSION};
 use distinct::Raw;
 use plan::{Selection, Weighing};
 use values::Values;
@@ -187,10 +195,7 @@ impl Accumulators {
                 Weighing::Selection(selection) => prepared.weights[selection].as_deref(),
                 Weighing::Distinct { set, variant } => Some(deltas[set][variant].as_slice()),
             };
-            let argument = plan.declared.parts.primitives[index]
-                .argument
-                .map(|c| column(batch, c))
-                .transpose()?;
+            let argument = plan.argument(index).map(|c| column(batch, c)).transpose()?;
             visit(accumulators, weights, argument)?;
         }
         Ok(())
@@ -281,6 +286,43 @@ impl Accumulators {
             .collect()
     }
 
+    /// Partial results in their storage types, for a GLOBAL phase, and the slot of each row. A sum that exceeds its type continues
+    /// in further rows, whose other accumulators are empty.
+    pub fn for_global_phase(
+        &self,
+        plan: &AggregatePlan,
+        slots: &[u32],
+    ) -> Result<(Vec<u32>, Vec<ArrayRef>)> {
+        let mut further = BTreeSet::new();
+        for column in &self.columns {
+            if let Column::Sum(sums) = column {
+                for slot in slots {
+                    further.extend((1..sums.parts(*slot)).map(|part| (*slot, part)));
+                }
+            }
+        }
+        let parts = slots.iter().map(|slot| (*slot, 0));
+        let parts: Vec<(u32, usize)> = parts.chain(further.iter().copied()).collect();
+        let gather = |column: &Column, slots: &[u32], storage| match column {
+            Column::SquaredDistances(groups) => groups.gather_rounded(slots, storage),
+            other => other.gather(slots),
+        };
+        let mut empty = Self::new(plan)?;
+        empty.grow(usize::from(!further.is_empty()));
+        let columns = self.columns.iter().zip(&empty.columns);
+        let columns = columns.zip(&plan.declared.storages);
+        let columns = columns.map(|((column, empty), storage)| match column {
+            Column::Sum(sums) => sums.gather_parts(&parts, storage),
+            _ if further.is_empty() => gather(column, slots, storage),
+            _ => {
+                let nothing = gather(empty, &vec![0; further.len()], storage)?;
+                Ok(concat(&[&gather(column, slots, storage)?, &nothing])?)
+            }
+        });
+        let columns = columns.collect::<Result<_>>()?;
+        Ok((parts.iter().map(|(slot, _)| *slot).collect(), columns))
+    }
+
     /// Number of all rows of a slot; `column` is [`weir_layout::tables::Aggregates::row_count`].
     pub fn count(&self, column: usize, slot: u32) -> i64 {
         match self.columns.get(column) {
@@ -319,14 +361,18 @@ impl Accumulators {
             .for_each(|column| column.reset(slot as usize));
     }
 
-    /// A slot's bytes in a value of keyed state, behind the version.
+    /// A slot's value in keyed state.
     pub fn encode(&self, slot: u32, out: &mut Vec<u8>) {
-        self.columns
-            .iter()
-            .for_each(|column| column.encode(slot as usize, out));
+        let start = out.len();
+        out.push(VERSION);
+        for column in &self.columns {
+            if column.encode(slot as usize, out) {
+                out[start] = extended::VERSION;
+            }
+        }
     }
 
-    /// From [`Self::encode`].
+    /// From [`Self::encode`], behind the version.
     pub fn decode(&mut self, slot: u32, reader: &mut Reader<'_>) -> Result<()> {
         self.columns
             .iter_mut()

@@ -1,12 +1,15 @@
 //! What an aggregation keeps and how rows reach it, worked out once from its calls and schemas.
 
 use arrow::datatypes::DataType;
-use weir_dataflow::agg::Primitive;
+use weir_dataflow::agg::{CallPlan, Primitive, PrimitiveKind};
 use weir_dataflow::{Error, Result};
-use weir_layout::tables::Aggregates;
+use weir_layout::tables::{Aggregates, Layout};
 
-use super::column::Column;
+use super::column::{Column, mismatch};
+use super::distances::Distances;
 use super::distinct::DistinctSet;
+use super::moments::Scale;
+use super::sums::{Sums, Terms};
 
 /// Which rows count: those with a value in a column, and where a BOOLEAN column is true.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -84,7 +87,14 @@ impl AggregatePlan {
                 selections,
             });
         }
-        for primitive in self.declared.parts.primitives.clone() {
+        for (index, primitive) in self
+            .declared
+            .parts
+            .primitives
+            .clone()
+            .into_iter()
+            .enumerate()
+        {
             if let Some(filter) = primitive.filter
                 && *self.declared.input_type(filter)? != DataType::Boolean
             {
@@ -94,7 +104,7 @@ impl AggregatePlan {
             }
             let skips_nulls = !primitive.kind.counts_nulls();
             let selection = self.selection(Selection {
-                argument: primitive.argument.filter(|_| skips_nulls),
+                argument: self.argument(index).filter(|_| skips_nulls),
                 filter: primitive.filter,
             });
             let variant = self.variant(selection).filter(|_| primitive.distinct);
@@ -132,7 +142,10 @@ impl AggregatePlan {
             .primitives
             .iter()
             .zip(&self.declared.storages);
-        let column = |(primitive, storage): (&Primitive, &DataType)| {
+        let column = |(index, (primitive, storage)): (usize, (&Primitive, &DataType))| {
+            if let Some(exact) = self.exact_column(index)? {
+                return Ok(exact);
+            }
             let mut column =
                 Column::new(primitive.kind, storage, self.declared.placement(primitive))?;
             if let (Column::Collection(values), Some(key)) = (&mut column, &self.row_key) {
@@ -140,7 +153,45 @@ impl AggregatePlan {
             }
             Ok(column)
         };
-        primitives.map(column).collect()
+        primitives.enumerate().map(column).collect()
+    }
+
+    /// The accumulators of a primitive that would otherwise be rounded, unless it only adds floats as Flink does.
+    fn exact_column(&self, primitive: usize) -> Result<Option<Column>> {
+        let (parts, storage) = (&self.declared.parts, &self.declared.storages[primitive]);
+        let kind = parts.primitives[primitive].kind;
+        if self.declared.partials.is_some()
+            || !matches!(kind, PrimitiveKind::Sum | PrimitiveKind::SquaredDistances)
+        {
+            return Ok(None);
+        }
+        let is_in_variance = parts.calls.iter().any(|call| {
+            matches!(*call, CallPlan::Variance(_, read) | CallPlan::VarianceOfSums { sum: read, .. }
+                if read == primitive)
+        });
+        let must_be_exact = is_in_variance || self.declared.retracts();
+        let scale = scale_of(self.argument_type(primitive)?);
+        let sums = |terms| Column::Sum(Sums::Exact(Vec::new(), terms));
+        Ok(if kind == PrimitiveKind::SquaredDistances {
+            (must_be_exact || scale.is_some())
+                .then(|| Column::SquaredDistances(Distances::Exact(Vec::new(), scale)))
+        } else if parts.squared_column(primitive).is_some() {
+            let [own, stored] = [scale, scale_of(storage)].map(|of| i32::from(of.unwrap_or(0)));
+            Some(sums(Terms::Squares(Layout::of(storage), 2 * own - stored)))
+        } else {
+            (must_be_exact && scale.is_none()).then(|| sums(Terms::Floats))
+        })
+    }
+
+    /// The input column that a primitive reads.
+    pub fn argument(&self, primitive: usize) -> Option<usize> {
+        let parts = &self.declared.parts;
+        (parts.squared_column(primitive)).or(parts.primitives[primitive].argument)
+    }
+
+    pub fn argument_type(&self, primitive: usize) -> Result<&DataType> {
+        let column = self.argument(primitive).ok_or_else(mismatch)?;
+        self.declared.input_type(column)
     }
 
     /// The primitives without DISTINCT.
@@ -165,5 +216,12 @@ impl AggregatePlan {
             )
         };
         self.sets.iter().map(new).collect()
+    }
+}
+
+pub(super) fn scale_of(number: &DataType) -> Scale {
+    match number {
+        DataType::Decimal128(_, scale) => Some(*scale),
+        _ => number.is_integer().then_some(0),
     }
 }

@@ -8,8 +8,8 @@ use arrow::datatypes::DataType;
 use weir_dataflow::Result;
 use weir_dataflow::agg::PrimitiveKind;
 
-use super::column::{Column, Weights, add_wide, mismatch};
-use super::values::{Values, bytes_at, from_floats, from_ints, from_wide, some_nulls};
+use super::column::{Column, Weights, mismatch};
+use super::values::{Values, bytes_at, float_order, from_ints};
 
 impl Column {
     /// As [`Column::update`]; gives the partial result of each row's slot behind that row.
@@ -29,45 +29,8 @@ impl Column {
                 });
                 return from_ints(running.collect(), None, &DataType::Int64);
             }
-            Self::SumInt(sums) => {
-                if let Values::Int(values) = Values::of(argument.ok_or_else(mismatch)?)? {
-                    let running = rows().map(|(row, slot)| {
-                        let added = values[row].wrapping_mul(i64::from(weight(row)));
-                        sums[slot] = sums[slot].wrapping_add(added);
-                        sums[slot]
-                    });
-                    return from_ints(running.collect(), None, &DataType::Int64);
-                }
-            }
-            Self::SumFloat(sums) => {
-                if let Values::Float(values) = Values::of(argument.ok_or_else(mismatch)?)? {
-                    let running = rows().map(|(row, slot)| {
-                        // What stands at a NULL may be no number.
-                        if weight(row) != 0 {
-                            sums[slot] += values[row] * f64::from(weight(row));
-                        }
-                        sums[slot]
-                    });
-                    return from_floats(running.collect(), None, &DataType::Float64);
-                }
-            }
-            Self::SumWide(sums, data_type) => {
-                if let Values::Wide(values) = Values::of(argument.ok_or_else(mismatch)?)? {
-                    let running: Vec<i128> = rows()
-                        .map(|(row, slot)| {
-                            if weight(row) != 0 {
-                                add_wide(&mut sums[slot], values[row] * i128::from(weight(row)));
-                            }
-                            sums[slot]
-                        })
-                        .collect();
-                    let overflowed = super::column::OVERFLOW;
-                    let nulls = some_nulls(running.iter().map(|sum| *sum != overflowed));
-                    let sums = running
-                        .into_iter()
-                        .map(|sum| if sum == overflowed { 0 } else { sum });
-                    return from_wide(sums.collect(), nulls, data_type);
-                }
+            Self::Sum(sums) => {
+                return sums.scan(slots, weights, &Values::of(argument.ok_or_else(mismatch)?)?);
             }
             Self::Pick(pick) if !pick.data_type.is_nested() => {
                 let (rule, argument) = (pick.rule, argument.ok_or_else(mismatch)?);
@@ -121,18 +84,18 @@ fn scan_picks(
 ) -> Result<ArrayRef> {
     let (typed, mut best) = (Values::of(values)?, ahash::AHashMap::new());
     let order = |new: usize, old: usize| match &typed {
-        Values::Int(values) => values[new].partial_cmp(&values[old]),
-        Values::Float(values) => values[new].partial_cmp(&values[old]),
-        Values::Wide(values) => values[new].partial_cmp(&values[old]),
+        Values::Int(values) => values[new].cmp(&values[old]),
+        Values::Float(values) => float_order(values[new]).cmp(&float_order(values[old])),
+        Values::Wide(values) => values[new].cmp(&values[old]),
         Values::Bytes { offsets, bytes } => {
-            bytes_at(offsets, bytes, new).partial_cmp(bytes_at(offsets, bytes, old))
+            bytes_at(offsets, bytes, new).cmp(bytes_at(offsets, bytes, old))
         }
     };
     let picks = slots.iter().enumerate().map(|(row, slot)| {
         let best = best.entry(*slot).or_insert(slots.len() + row);
         let wins = match rule {
-            PrimitiveKind::Min => order(row, *best) == Some(Ordering::Less),
-            PrimitiveKind::Max => order(row, *best) == Some(Ordering::Greater),
+            PrimitiveKind::Min => order(row, *best) == Ordering::Less,
+            PrimitiveKind::Max => order(row, *best) == Ordering::Greater,
             rule => rule == PrimitiveKind::Last,
         };
         if weights.is_none_or(|weights| weights[row] != 0) && (wins || values.is_null(*best)) {

@@ -4,12 +4,15 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use arrow::array::{
-    Array, ArrayData, ArrayRef, AsArray, BooleanArray, downcast_primitive_array, make_array,
+    Array, ArrayData, ArrayRef, AsArray, BinaryBuilder, BooleanArray, downcast_primitive_array,
+    make_array,
 };
 use arrow::buffer::{Buffer, NullBuffer};
 use arrow::datatypes::*;
 use weir_dataflow::{Error, Result, nested};
 pub use weir_layout::tables::Layout;
+
+use super::exact::Exact;
 
 /// One a row; what stands at a NULL is meaningless.
 pub enum Values<'a> {
@@ -86,6 +89,38 @@ impl<'a> Values<'a> {
             }
         })
     }
+
+    /// The number in a row. A decimal is unscaled, and a text is zero.
+    #[inline]
+    pub fn exact(&self, row: usize) -> Exact {
+        match self {
+            Self::Int(values) => i128::from(values[row]).into(),
+            Self::Float(values) => values[row].into(),
+            Self::Wide(values) => values[row].into(),
+            Self::Bytes { .. } => Exact::default(),
+        }
+    }
+}
+
+/// Orders floats as MIN and MAX do: NaN is the largest, and -0.0 is below 0.0.
+#[inline]
+pub fn float_order(value: f64) -> i64 {
+    let bits = if value.is_nan() { f64::NAN } else { value }.to_bits() as i64;
+    bits ^ (((bits >> 63) as u64) >> 1) as i64
+}
+
+/// A column with the bytes that `encode` writes for each item.
+pub fn encoded<T>(
+    items: impl Iterator<Item = T>,
+    mut encode: impl FnMut(T, &mut Vec<u8>),
+) -> ArrayRef {
+    let (mut column, mut bytes) = (BinaryBuilder::new(), Vec::new());
+    for item in items {
+        bytes.clear();
+        encode(item, &mut bytes);
+        column.append_value(&bytes);
+    }
+    Arc::new(column.finish())
 }
 
 /// Bytes of a row.

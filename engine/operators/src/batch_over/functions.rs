@@ -10,6 +10,7 @@ use weir_dataflow::{Error, Result};
 use weir_proto::v1;
 
 use super::layout::Layout;
+use crate::accumulator::Overflows;
 use crate::over::{Evaluation, FrameCalls, Sorted, Steps};
 
 /// The calls of one OVER window.
@@ -65,7 +66,12 @@ impl Functions {
     }
 
     /// One column per call.
-    pub fn evaluate(&self, rows: &RecordBatch, layout: &Layout) -> Result<Vec<ArrayRef>> {
+    pub fn evaluate(
+        &self,
+        rows: &RecordBatch,
+        layout: &Layout,
+        overflows: &mut Overflows,
+    ) -> Result<Vec<ArrayRef>> {
         let partitions = layout.partitions.iter();
         let mut sorted = Sorted {
             rows: rows.clone(),
@@ -78,7 +84,7 @@ impl Functions {
             match function {
                 Function::Aggregate(calls, arguments) => {
                     sorted.rows = rows.project(arguments)?;
-                    columns.extend(calls.results(&sorted, &sorted.rows)?);
+                    columns.extend(calls.results(&sorted, &sorted.rows, overflows)?);
                 }
                 Function::Shift(shift) => columns.push(shift.evaluate(rows, layout)?),
                 Function::RowNumber => columns.push(integers(layout, |at| at.row + 1)),
@@ -141,7 +147,7 @@ fn evaluation(window: &v1::BatchWindow, arguments: &Schema) -> Evaluation {
     match (window.start, window.end) {
         (None, None) => Evaluation::Recompute,
         (None, Some(_)) => Evaluation::Grow,
-        // Retracting a float leaves a rounding error, and NaN would never leave a sum.
+        // Flink adds the floats of each frame in their order.
         _ if fields.any(|field| field.data_type().is_floating()) => Evaluation::Recompute,
         _ => Evaluation::Slide,
     }

@@ -16,6 +16,8 @@ use weir_dataflow::{Batch, Error, OpenContext, Result};
 use weir_layout::tables::{self, Batches, Declare};
 use weir_proto::v1;
 
+use crate::accumulator::Overflows;
+use crate::failed_rows::FailedRows;
 use crate::input::schemas;
 use crate::rank::order::SortOrder;
 use crate::sort::without;
@@ -34,6 +36,7 @@ pub struct BatchOver {
     output: SchemaRef,
     order: SortOrder,
     functions: Functions,
+    failed: FailedRows,
     waiting: BufferTable,
 }
 
@@ -61,8 +64,11 @@ impl BatchOver {
         }
         let (rows, layout) = Layout::sort(&rows, self.waiting.keys(), &self.order)?;
         let mut columns = rows.columns().to_vec();
-        columns.extend(self.functions.evaluate(&rows, &layout)?);
+        let mut overflows = Overflows::new();
+        columns.extend(self.functions.evaluate(&rows, &layout, &mut overflows)?);
         let all = rows_of(&self.output, columns, rows.num_rows())?;
+        let results = rows.num_columns()..all.num_columns();
+        let all = self.failed.fitting(all, results, &overflows)?;
         for start in (0..all.num_rows()).step_by(BATCH_ROWS) {
             let part = all.slice(start, BATCH_ROWS.min(all.num_rows() - start));
             context.out.emit(Batch::inserts(part))?;
@@ -87,6 +93,7 @@ impl KeyedOperator for BatchOver {
             output: context.output_schema.clone(),
             order: SortOrder::new(input, &window.order)?,
             functions: Functions::new(&spec.calls, window, input, &context.output_schema)?,
+            failed: FailedRows::new(&context.info),
             waiting: BufferTable::new(&waiting, context)?,
             marked: waiting.schema().clone(),
         })

@@ -1,11 +1,13 @@
 //! What a batch changed, as rows: for each group that it touched the old result against the new one.
 
-use arrow::array::{Array, ArrayRef, BooleanArray, UInt32Array};
+use arrow::array::{Array, ArrayRef, BooleanArray, RecordBatch, UInt32Array};
 use arrow::compute::kernels::cmp::not_distinct;
 use arrow::compute::{and, interleave, take};
 use arrow::datatypes::SchemaRef;
 use weir_dataflow::{Batch, Result, RowKind, nested};
 
+use crate::accumulator::Overflows;
+use crate::failed_rows::FailedRows;
 use crate::state::rows_of;
 
 /// The groups of a batch, in the order of their first rows.
@@ -17,6 +19,8 @@ pub struct Touched {
     /// Results before and after, a row a group.
     pub before: Vec<ArrayRef>,
     pub after: Vec<ArrayRef>,
+    /// The groups whose results do not fit, before and after.
+    pub overflows: [Overflows; 2],
 }
 
 /// Which changes are emitted.
@@ -28,6 +32,16 @@ pub struct Emission {
 }
 
 impl Touched {
+    /// Fails if a result overflows. With a dead-letter table, its group instead has no row until the result fits again.
+    pub fn withhold_overflows(&mut self, keys: &RecordBatch, failed: &FailedRows) -> Result<()> {
+        let [before, after] = &mut self.overflows;
+        before.retain(|group, _| std::mem::take(&mut self.existence[*group].0));
+        after.retain(|group, _| std::mem::take(&mut self.existence[*group].1));
+        failed.permit(before)?;
+        let row = |(group, error)| (self.rows.value(group) as usize, error);
+        failed.divert(keys, &std::mem::take(after).into_iter().map(row).collect())
+    }
+
     /// The changelog; `keys` are the key columns of the batch.
     pub fn changelog(
         &self,

@@ -15,7 +15,8 @@ use weir_layout::tables::{self, Declare, Groups};
 use weir_proto::v1;
 use weir_proto::v1::window_aggregate::Phase;
 
-use crate::accumulator::{AggregatePlan, Collection, results};
+use crate::accumulator::{AggregatePlan, Collection, Overflows, results};
+use crate::failed_rows::FailedRows;
 use crate::input::{check_kinds, indexes};
 use crate::state::{
     AggregateTable, BatchKeys, Context, Keyed, KeyedOperator, State, Table, rows_of,
@@ -40,6 +41,7 @@ pub struct GroupAggregate<const EVERY_CHANGE: bool = false> {
     encoder: KeyEncoder,
     output: SchemaRef,
     keys: BatchKeys,
+    failed: FailedRows,
 }
 
 /// The primitive of a [`LAST_ROW`].
@@ -109,6 +111,7 @@ impl<const EVERY_CHANGE: bool> KeyedOperator for GroupAggregate<EVERY_CHANGE> {
             encoder,
             output: context.output_schema.clone(),
             keys: BatchKeys::default(),
+            failed: FailedRows::new(&context.info),
         })
     }
 
@@ -149,7 +152,7 @@ impl<const EVERY_CHANGE: bool> KeyedOperator for GroupAggregate<EVERY_CHANGE> {
             self.store.resolve(&mut self.keys, &mut context.state)?;
         }
         self.store.group(&mut self.keys);
-        let changes = match EVERY_CHANGE {
+        let mut changes = match EVERY_CHANGE {
             true => self.count_each(batch.data(), &mut context.state)?,
             false => self.count(&batch, &mut context.state)?,
         };
@@ -161,6 +164,7 @@ impl<const EVERY_CHANGE: bool> KeyedOperator for GroupAggregate<EVERY_CHANGE> {
             };
         }
         let keys = batch.data().project(self.encoder.columns())?;
+        changes.withhold_overflows(&keys, &self.failed)?;
         let emission = Emission {
             update_before: self.spec.emit_update_before,
             // Also what stays the same tells the operators behind that their state is needed.
@@ -216,9 +220,17 @@ impl<const EVERY_CHANGE: bool> GroupAggregate<EVERY_CHANGE> {
             existence.push((place.0 == 1 || self.store.is_alive(*slot), true));
             previous.push(place);
         }
-        let initial = self.results(&self.keys.distinct)?;
+        let mut overflows = <[Overflows; 2]>::default();
+        let initial = self.results(&self.keys.distinct, &mut overflows[0])?;
         let partials = self.store.scan(rows, &self.keys.slots, state)?;
-        let after = results(self.store.plan(), &partials)?;
+        let after = results(self.store.plan(), &partials, &mut overflows[1])?;
+        if overflows.iter().any(|rows| !rows.is_empty()) {
+            let error = |(array, place): &(usize, usize)| overflows[*array].get(place).cloned();
+            let errors = previous.iter().map(error).enumerate();
+            overflows[0] = errors
+                .filter_map(|(row, error)| Some((row, error?)))
+                .collect();
+        }
         let before = initial
             .iter()
             .zip(&after)
@@ -229,6 +241,7 @@ impl<const EVERY_CHANGE: bool> GroupAggregate<EVERY_CHANGE> {
             existence,
             before,
             after,
+            overflows,
         })
     }
 
@@ -242,11 +255,12 @@ impl<const EVERY_CHANGE: bool> GroupAggregate<EVERY_CHANGE> {
             .iter()
             .map(|slot| self.store.is_alive(*slot))
             .collect();
-        let before = self.results(touched)?;
+        let mut overflows = <[Overflows; 2]>::default();
+        let before = self.results(touched, &mut overflows[0])?;
         let signs = self.signs(batch)?;
         self.store
             .count(batch.data(), signs.as_deref(), &self.keys.slots, state)?;
-        let after = self.results(touched)?;
+        let after = self.results(touched, &mut overflows[1])?;
         self.store.end_emptied(touched, state)?;
         let row_count = self.store.plan().declared.row_count;
         let alive = |store: &AggregateTable, slot| {
@@ -263,16 +277,18 @@ impl<const EVERY_CHANGE: bool> GroupAggregate<EVERY_CHANGE> {
             existence,
             before,
             after,
+            overflows,
         })
     }
 
-    fn results(&self, slots: &[u32]) -> Result<Vec<ArrayRef>> {
+    fn results(&self, slots: &[u32], overflows: &mut Overflows) -> Result<Vec<ArrayRef>> {
         if self.store.plan().outputs.is_empty() {
             return Ok(Vec::new());
         }
         results(
             self.store.plan(),
             &self.store.accumulators().partials(slots)?,
+            overflows,
         )
     }
 
@@ -319,8 +335,10 @@ impl<const EVERY_CHANGE: bool> GroupAggregate<EVERY_CHANGE> {
             return Ok(());
         }
         let slots: Vec<u32> = (0..self.store.accumulators().len() as u32).collect();
+        let accumulators = self.store.accumulators();
+        let (slots, partials) = accumulators.for_global_phase(self.store.plan(), &slots)?;
         let mut columns = self.store.decode_keys(&self.encoder, &slots)?;
-        columns.extend(self.store.accumulators().partials(&slots)?);
+        columns.extend(partials);
         let data = rows_of(&self.output, columns, slots.len())?;
         self.store = self.store.emptied()?;
         context.out.emit(Batch::inserts(data))

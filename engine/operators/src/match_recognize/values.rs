@@ -17,7 +17,7 @@ use weir_proto::v1::match_value::Pick;
 
 use super::partition::Partition;
 use super::pattern::Run;
-use crate::accumulator::{Accumulators, AggregatePlan, results};
+use crate::accumulator::{Accumulators, AggregatePlan, Overflows, results};
 use crate::calc::{decode, expression_error};
 use crate::state::rows_of;
 use crate::window_aggregate::emit::times_of;
@@ -296,7 +296,11 @@ fn aggregate(plan: &AggregatePlan, rows: &RecordBatch) -> Result<ArrayRef> {
     let slots = vec![0; rows.num_rows()];
     let prepared = accumulators.prepare(plan, rows, None, &slots)?;
     accumulators.apply(plan, rows, &prepared, &slots)?;
-    let mut found = results(plan, &accumulators.partials(&[0])?)?;
+    let mut overflows = Overflows::new();
+    let mut found = results(plan, &accumulators.partials(&[0])?, &mut overflows)?;
+    if let Some(error) = overflows.into_values().next() {
+        return Err(Error::Expression(error));
+    }
     found
         .pop()
         .ok_or_else(|| Error::Internal("an aggregate has no result".to_owned()))

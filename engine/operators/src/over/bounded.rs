@@ -16,6 +16,7 @@ use weir_proto::v1::operator_state::Redistribution;
 use super::Rows;
 use super::cleanup::{Cleanup, retention_ms};
 use super::frames::{Evaluation, FrameCalls, Sorted, take_rows};
+use crate::accumulator::Overflows;
 use crate::codec::{Reader, ordered};
 use crate::state::{
     BatchKeys, RowId, RowTable, State, Table, TimerSource, Timers, ValueTable, rows_of,
@@ -214,6 +215,7 @@ impl Bounded {
         rows: &Rows<'_>,
         keys: &mut BatchKeys,
         state: &mut State<'_>,
+        overflows: &mut Overflows,
     ) -> Result<Vec<ArrayRef>> {
         self.past.resolve(keys, state)?;
         self.past.group(keys);
@@ -223,7 +225,7 @@ impl Bounded {
             }
         }
         let sorted = self.sort(rows, keys)?;
-        let out = self.calls.results(&sorted, rows.arguments)?;
+        let out = self.calls.results(&sorted, rows.arguments, overflows)?;
         self.keep(rows, &keys.slots, &sorted)?;
         Ok(out)
     }

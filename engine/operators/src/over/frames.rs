@@ -12,7 +12,7 @@ use weir_layout::tables::Aggregates;
 use weir_proto::v1;
 
 use super::steps::Steps;
-use crate::accumulator::{Accumulators, AggregatePlan, results};
+use crate::accumulator::{Accumulators, AggregatePlan, Overflows, results};
 use crate::rank::order::comparable;
 use crate::state::rows_of;
 
@@ -121,12 +121,17 @@ impl FrameCalls {
     }
 
     /// The calls' results for the rows that have frames; `arguments` are these rows.
-    pub fn results(&self, sorted: &Sorted, arguments: &RecordBatch) -> Result<Vec<ArrayRef>> {
+    pub fn results(
+        &self,
+        sorted: &Sorted,
+        arguments: &RecordBatch,
+        overflows: &mut Overflows,
+    ) -> Result<Vec<ArrayRef>> {
         let mut aggregates = match &self.plan {
             Some(plan) if self.evaluation == Evaluation::Recompute => {
-                recompute(plan, sorted)?.into_iter()
+                recompute(plan, sorted, overflows)?.into_iter()
             }
-            Some(plan) => slide(plan, sorted)?.into_iter(),
+            Some(plan) => results(plan, &slide(plan, sorted)?, overflows)?.into_iter(),
             None => Vec::new().into_iter(),
         };
         let mut out = Vec::with_capacity(self.found.len());
@@ -155,7 +160,7 @@ impl FrameCalls {
     }
 }
 
-/// Slides over the frames: rows that enter are added, rows that leave are taken back.
+/// Slides over the frames: rows that enter are added, rows that leave are taken back. Returns partial results.
 fn slide(plan: &AggregatePlan, sorted: &Sorted) -> Result<Vec<ArrayRef>> {
     let (mut rows, mut signs, mut slots) = (Vec::new(), Vec::new(), Vec::new());
     // The last step of each new row's frame.
@@ -189,18 +194,20 @@ fn slide(plan: &AggregatePlan, sorted: &Sorted) -> Result<Vec<ArrayRef>> {
     accumulators.grow(sorted.partitions.len());
     let prepared = accumulators.prepare(plan, &rows, Some(&signs), &slots)?;
     let partials = accumulators.scan(plan, &rows, &prepared, &slots)?;
-    results(
-        plan,
-        &take_arrays(&partials, &UInt32Array::from(ends), None)?,
-    )
+    Ok(take_arrays(&partials, &UInt32Array::from(ends), None)?)
 }
 
 /// Aggregates each distinct frame by itself, about a batch of rows at a time.
-fn recompute(plan: &AggregatePlan, sorted: &Sorted) -> Result<Vec<ArrayRef>> {
+fn recompute(
+    plan: &AggregatePlan,
+    sorted: &Sorted,
+    overflows: &mut Overflows,
+) -> Result<Vec<ArrayRef>> {
     let mut distinct = sorted.frames.clone();
     distinct.dedup();
     let mut parts: Vec<Vec<ArrayRef>> = vec![Vec::new(); plan.outputs.len()];
     let mut frames = distinct.iter().peekable();
+    let (mut done, mut of_frames) = (0, Overflows::new());
     while frames.peek().is_some() {
         let (mut rows, mut slots, mut count) = (Vec::new(), Vec::new(), 0);
         while rows.len() < BATCH_ROWS
@@ -216,13 +223,23 @@ fn recompute(plan: &AggregatePlan, sorted: &Sorted) -> Result<Vec<ArrayRef>> {
         let prepared = accumulators.prepare(plan, &rows, None, &slots)?;
         accumulators.apply(plan, &rows, &prepared, &slots)?;
         let partials = accumulators.partials(&(0..count).collect::<Vec<_>>())?;
-        for (parts, result) in parts.iter_mut().zip(results(plan, &partials)?) {
+        let mut own = Overflows::new();
+        for (parts, result) in parts.iter_mut().zip(results(plan, &partials, &mut own)?) {
             parts.push(result);
         }
+        of_frames.extend(own.into_iter().map(|(frame, error)| (done + frame, error)));
+        done += count as usize;
     }
     let runs = sorted.frames.chunk_by(|a, b| a == b).zip(0u32..);
     let places = runs.flat_map(|(same, place)| std::iter::repeat_n(place, same.len()));
     let places = UInt32Array::from(places.collect::<Vec<_>>());
+    for (row, frame) in places.values().iter().enumerate() {
+        overflows.extend(
+            of_frames
+                .get(&(*frame as usize))
+                .map(|error| (row, error.clone())),
+        );
+    }
     let spread = |parts: &Vec<ArrayRef>| {
         let parts: Vec<&dyn Array> = parts.iter().map(AsRef::as_ref).collect();
         Ok(take(&concat(&parts)?, &places, None)?)

@@ -20,6 +20,8 @@ use weir_dataflow::{Batch, Error, OpenContext, OperatorStates, Result};
 use weir_layout::tables::{self, Declare, OverFrames, OverTables};
 use weir_proto::v1;
 
+use crate::accumulator::Overflows;
+use crate::failed_rows::FailedRows;
 use crate::input::{check_kinds, schemas};
 use crate::late::LateRows;
 use crate::progress::Progress;
@@ -45,6 +47,7 @@ pub struct Over {
     pending: Option<TimeBuffer>,
     progress: Progress,
     late: LateRows,
+    failed: FailedRows,
     keys: BatchKeys,
 }
 
@@ -119,6 +122,7 @@ impl KeyedOperator for Over {
             pending: pending.transpose()?,
             progress: Progress::restore(context)?,
             late: LateRows::new(&context.info),
+            failed: FailedRows::new(&context.info),
             keys: BatchKeys::default(),
         })
     }
@@ -211,16 +215,19 @@ impl Over {
             arguments: &arguments,
             times,
         };
+        let mut overflows = Overflows::new();
         let results = match &mut self.frames {
             Frames::Running(running) => {
-                running.process(&input, &mut self.keys, &mut context.state)?
+                running.process(&input, &mut self.keys, &mut context.state, &mut overflows)?
             }
             Frames::Bounded(bounded) => {
-                bounded.process(&input, &mut self.keys, &mut context.state)?
+                bounded.process(&input, &mut self.keys, &mut context.state, &mut overflows)?
             }
         };
         let columns: Vec<ArrayRef> = rows.columns().iter().cloned().chain(results).collect();
         let data = rows_of(&self.output, columns, rows.num_rows())?;
+        let results = rows.num_columns()..data.num_columns();
+        let data = self.failed.fitting(data, results, &overflows)?;
         context.out.emit(Batch::inserts(data))
     }
 

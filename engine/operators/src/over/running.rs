@@ -9,7 +9,7 @@ use weir_dataflow::{OpenContext, Result};
 use weir_layout::tables::Groups;
 use weir_proto::v1;
 
-use crate::accumulator::{AggregatePlan, results};
+use crate::accumulator::{AggregatePlan, Overflows, results};
 use crate::state::{AggregateTable, BatchKeys, State};
 
 use super::Rows;
@@ -42,16 +42,15 @@ impl Running {
         rows: &Rows<'_>,
         keys: &mut BatchKeys,
         state: &mut State<'_>,
+        overflows: &mut Overflows,
     ) -> Result<Vec<ArrayRef>> {
         self.store.resolve(keys, state)?;
-        let partials = self.store.scan(rows.arguments, &keys.slots, state)?;
-        let own = results(self.store.plan(), &partials)?;
-        if !self.shares_results {
-            return Ok(own);
+        let mut partials = self.store.scan(rows.arguments, &keys.slots, state)?;
+        if self.shares_results {
+            self.store.group(keys);
+            partials = take_arrays(&partials, &last_peers(&keys.groups, rows.times), None)?;
         }
-        self.store.group(keys);
-        let last = last_peers(&keys.groups, rows.times);
-        Ok(take_arrays(&own, &last, None)?)
+        results(self.store.plan(), &partials, overflows)
     }
 }
 

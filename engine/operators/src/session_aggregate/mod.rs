@@ -21,7 +21,7 @@ use weir_layout::tables::{self, Declare, Groups};
 use weir_proto::v1;
 use weir_proto::v1::window_aggregate::Phase;
 
-use crate::accumulator::{AggregatePlan, results};
+use crate::accumulator::{AggregatePlan, Overflows, results};
 use crate::codec::{Reader, ordered};
 use crate::input::check_kinds;
 use crate::late::LateRows;
@@ -129,6 +129,7 @@ impl KeyedOperator for SessionAggregate {
         let all = results(
             self.store.plan(),
             &self.store.accumulators().partials(&self.named.slots)?,
+            &mut Overflows::new(),
         )?;
         let times = [2, 1].map(|behind| all[all.len() - behind].as_primitive::<Int64Type>());
         for (row, (slot, named)) in self.keys.slots.iter().zip(keys).enumerate() {
@@ -386,13 +387,15 @@ impl SessionAggregate {
             .collect();
         let mut columns = self.emitter.encoder.decode(&keys)?;
         let partials = self.store.accumulators().partials(slots)?;
-        let mut calls: Vec<ArrayRef> = results(self.store.plan(), &partials)?;
+        let mut overflows = Overflows::new();
+        let mut calls: Vec<ArrayRef> = results(self.store.plan(), &partials, &mut overflows)?;
         calls.truncate(calls.len().saturating_sub(2));
         columns.extend(calls);
         let windows = ended
             .iter()
             .map(|&&(_, Session { start, end, .. })| Span { start, end });
-        self.emitter.rows(columns, windows).map(Batch::inserts)
+        let rows = self.emitter.rows(columns, windows)?;
+        self.emitter.fitting(rows, &overflows)
     }
 }
 

@@ -13,7 +13,8 @@ use weir_dataflow::{Batch, Error, OpenContext, Result, RowKind};
 use weir_layout::tables::{self, Declare, Rows, narrow, running_aggregates};
 use weir_proto::v1;
 
-use crate::accumulator::{Accumulators, AggregatePlan, results};
+use crate::accumulator::{Accumulators, AggregatePlan, Overflows, results};
+use crate::failed_rows::FailedRows;
 use crate::input::{check_kinds, schemas};
 use crate::over::{Evaluation, FrameCalls, Sorted, result_types, take_rows};
 use crate::rank::order::SortOrder;
@@ -34,6 +35,7 @@ pub struct SortedOver {
     rows: RowTable,
     output: SchemaRef,
     keys: BatchKeys,
+    failed: FailedRows,
 }
 
 /// What the rows see of those in front of them.
@@ -93,6 +95,7 @@ impl KeyedOperator for SortedOver {
             input_retracts: spec.input_retracts,
             output: context.output_schema.clone(),
             keys: BatchKeys::default(),
+            failed: FailedRows::new(&context.info),
         })
     }
 
@@ -208,13 +211,18 @@ impl SortedOver {
     }
 
     /// The results behind each row of the sequences.
-    fn results(&self, all: &Sequences, columns: &[ArrayRef]) -> Result<Vec<ArrayRef>> {
+    fn results(
+        &self,
+        all: &Sequences,
+        columns: &[ArrayRef],
+        overflows: &mut Overflows,
+    ) -> Result<Vec<ArrayRef>> {
         let read = self.arguments.iter().map(|column| columns[*column].clone());
         let read = rows_of(&self.read, read.collect(), all.ids.len())?;
         let read = take_rows(&read, all.rows.clone())?;
         let (plan, shares_results) = match &self.frames {
             Frames::Rows { calls, preceding } => {
-                return calls.results(&all.sorted(&read, *preceding), &read);
+                return calls.results(&all.sorted(&read, *preceding), &read, overflows);
             }
             Frames::FromStart {
                 plan,
@@ -224,12 +232,11 @@ impl SortedOver {
         let mut accumulators = Accumulators::new(plan)?;
         accumulators.grow(all.numbers.last().map_or(0, |last| *last as usize + 1));
         let prepared = accumulators.prepare(plan, &read, None, &all.numbers)?;
-        let partials = accumulators.scan(plan, &read, &prepared, &all.numbers)?;
-        let own = results(plan, &partials)?;
-        if !shares_results {
-            return Ok(own);
+        let mut partials = accumulators.scan(plan, &read, &prepared, &all.numbers)?;
+        if shares_results {
+            partials = take_arrays(&partials, &self.last_peers(all), None)?;
         }
-        Ok(take_arrays(&own, &self.last_peers(all), None)?)
+        results(plan, &partials, overflows)
     }
 
     /// For each row the last one of its sequence that sorts the same.
@@ -244,11 +251,37 @@ impl SortedOver {
         last.into()
     }
 
+    /// A row is absent while its results overflow, so it has no twin. It is reported when that begins.
+    fn withhold(
+        &self,
+        all: &mut Sequences,
+        columns: &[ArrayRef],
+        overflows: &Overflows,
+    ) -> Result<()> {
+        let mut new = Overflows::new();
+        for (place, error) in overflows {
+            let twin = all.twins[*place].map(|twin| twin as usize);
+            if all.numbers[*place] % 2 == 1 && twin.is_none_or(|old| !overflows.contains_key(&old))
+            {
+                new.insert(all.rows[*place] as usize, error.clone());
+            }
+            if let Some(twin) = twin.filter(|twin| !overflows.contains_key(twin)) {
+                all.twins[twin] = None;
+            }
+        }
+        self.failed.permit(overflows)?;
+        let input = Arc::new(Schema::new(&self.output.fields()[..columns.len()]));
+        self.failed
+            .divert(&rows_of(&input, columns.to_vec(), all.ids.len())?, &new)
+    }
+
     /// What leads from the results that there were to those that there are.
     fn changes(&self, touched: &Touched) -> Result<Batch> {
-        let all = self.sequences(touched);
+        let mut all = self.sequences(touched);
         let columns = self.rows.columns(&all.ids)?;
-        let results = self.results(&all, &columns)?;
+        let mut overflows = Overflows::new();
+        let results = self.results(&all, &columns, &mut overflows)?;
+        self.withhold(&mut all, &columns, &overflows)?;
         let compared = RecordBatch::try_new(self.compared_schema.clone(), results.clone())?;
         let compared = self.compared.encode_batch(&compared)?;
         let (mut kinds, mut rows, mut at) = (Vec::new(), Vec::new(), Vec::new());
@@ -259,6 +292,7 @@ impl SortedOver {
         };
         for (place, (number, twin)) in all.numbers.iter().zip(&all.twins).enumerate() {
             match (number % 2 == 1, twin.map(|twin| twin as usize)) {
+                _ if overflows.contains_key(&place) => {}
                 (false, None) => put(RowKind::Delete, place),
                 (true, None) => put(RowKind::Insert, place),
                 (true, Some(old)) if compared.get(old) != compared.get(place) => {

@@ -9,7 +9,8 @@ use weir_layout::tables::Columns;
 use weir_proto::v1;
 
 use super::WindowAggregate;
-use crate::accumulator::{from_ints, results};
+use crate::accumulator::{Overflows, from_ints, results};
+use crate::failed_rows::FailedRows;
 use crate::state::{Context, WindowReader, WindowTable, rows_of};
 use crate::window::{Span, WindowClock, is_complete};
 
@@ -58,6 +59,7 @@ pub struct Emitter {
     pub encoder: KeyEncoder,
     pub output: SchemaRef,
     properties: Vec<String>,
+    pub failed: FailedRows,
     /// The window that is being emitted in parts.
     pub current: Option<(Span, WindowReader)>,
 }
@@ -69,6 +71,7 @@ impl Emitter {
             encoder: key.encoder()?,
             output: context.output_schema.clone(),
             properties: spec.window_properties.clone(),
+            failed: FailedRows::new(&context.info),
             current: None,
         })
     }
@@ -94,6 +97,14 @@ impl Emitter {
             }?);
         }
         rows_of(&self.output, columns, windows.len())
+    }
+
+    /// Those of [`Self::rows`] whose results fit.
+    pub fn fitting(&self, rows: RecordBatch, overflows: &Overflows) -> Result<Batch> {
+        let results = self.encoder.columns().len()..rows.num_columns() - self.properties.len();
+        self.failed
+            .fitting(rows, results, overflows)
+            .map(Batch::inserts)
     }
 
     /// Emits rows of the current window until `emitted` bytes exceed a page. Returns the window if that was all of it.
@@ -123,8 +134,10 @@ impl Emitter {
             let slots: Vec<u32> = slots.filter(is_due).collect();
             let keys: Vec<&[u8]> = slots.iter().map(|slot| keys.key(*slot)).collect();
             let mut columns = self.encoder.decode(&keys)?;
-            columns.extend(results(table.plan(), &accumulators.partials(&slots)?)?);
-            let rows = Batch::inserts(self.rows(columns, slots.iter().map(|_| window))?);
+            let (partials, mut overflows) = (accumulators.partials(&slots)?, Overflows::new());
+            columns.extend(results(table.plan(), &partials, &mut overflows)?);
+            let rows = self.rows(columns, slots.iter().map(|_| window))?;
+            let rows = self.fitting(rows, &overflows)?;
             *emitted += rows.memory_bytes();
             context.out.emit(rows)?;
         }
@@ -178,10 +191,12 @@ impl WindowAggregate {
                 let Emitter {
                     encoder, output, ..
                 } = &self.emitter;
-                let mut columns = store.decode_keys(encoder, slots)?;
+                let (slots, partials) =
+                    store.accumulators().for_global_phase(store.plan(), slots)?;
+                let mut columns = store.decode_keys(encoder, &slots)?;
                 let data_type = output.field(columns.len()).data_type();
                 columns.push(times_of(slots.iter().map(|_| slice.end), data_type)?);
-                columns.extend(store.accumulators().partials(slots)?);
+                columns.extend(partials);
                 context
                     .out
                     .emit(Batch::inserts(rows_of(output, columns, slots.len())?))?;

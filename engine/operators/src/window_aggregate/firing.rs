@@ -18,7 +18,7 @@ use super::emit::{Emitter, output_types};
 use super::lateness::Lateness;
 use super::slicing::Slicing;
 use super::{millis, slices};
-use crate::accumulator::{AggregatePlan, results};
+use crate::accumulator::{AggregatePlan, Overflows, results};
 use crate::group_aggregate::changelog::{Emission, Touched};
 use crate::late::LateRows;
 use crate::state::{
@@ -288,9 +288,10 @@ impl Firing {
         store.resolve(&mut self.keys, &mut context.state)?;
         store.group(&mut self.keys);
         let (rows, hashes) = (self.keys.first_rows.clone(), &self.keys.hashes);
-        let (existed, before) = current(store, &self.keys.distinct)?;
+        let mut overflows = <[Overflows; 2]>::default();
+        let (existed, before) = current(store, &self.keys.distinct, &mut overflows[0])?;
         slices::count(store, batch, &self.keys, &mut context.state)?;
-        let (exists, after) = current(store, &self.keys.distinct)?;
+        let (exists, after) = current(store, &self.keys.distinct, &mut overflows[1])?;
         let progress = &self.windows.progress;
         let existence = rows.iter().enumerate().map(|(group, row)| {
             let is_visible = self.firing.early_delay_ms.is_some()
@@ -298,13 +299,15 @@ impl Firing {
             (is_visible && existed[group], is_visible && exists[group])
         });
         let existence = existence.collect();
-        let touched = Touched {
+        let mut touched = Touched {
             rows: UInt32Array::from(rows),
             existence,
             before,
             after,
+            overflows,
         };
         let key_columns = batch.data().project(self.emitter.encoder.columns())?;
+        touched.withhold_overflows(&key_columns, &self.emitter.failed)?;
         let emission = Emission {
             update_before: self.firing.emit_update_before,
             unchanged: false,
@@ -361,10 +364,14 @@ impl Firing {
 }
 
 /// Whether each group has rows, and the groups' results.
-fn current(store: &AggregateTable, slots: &[u32]) -> Result<(Vec<bool>, Vec<ArrayRef>)> {
+fn current(
+    store: &AggregateTable,
+    slots: &[u32],
+    overflows: &mut Overflows,
+) -> Result<(Vec<bool>, Vec<ArrayRef>)> {
     let exists = slots.iter().map(|slot| has_rows(store, *slot)).collect();
     let partials = store.accumulators().partials(slots)?;
-    Ok((exists, results(store.plan(), &partials)?))
+    Ok((exists, results(store.plan(), &partials, overflows)?))
 }
 
 fn has_rows(store: &AggregateTable, slot: u32) -> bool {

@@ -39,7 +39,7 @@ impl WindowAggregate {
         let mut columns = encoder.decode(&keys)?;
         let data_type = output.field(columns.len()).data_type();
         columns.push(times_of(repeat_n(slice.end, count), data_type)?);
-        columns.extend(accumulators.partials(&slots)?);
+        columns.extend(accumulators.for_global_phase(plan, &slots)?.1);
         Ok(Batch::inserts(rows_of(output, columns, count)?))
     }
 

@@ -7,8 +7,9 @@ use sqlparser::ast::{
     self, DuplicateTreatment, Function, FunctionArg, FunctionArgExpr, FunctionArgumentClause,
     FunctionArguments, JsonNullClause, NullTreatment,
 };
-use weir_dataflow::agg::{ARRAY_AGG_IGNORE_NULLS, SQUARED_DISTANCES};
+use weir_dataflow::agg::{ARRAY_AGG_IGNORE_NULLS, SQUARED_DISTANCES, Variance};
 use weir_dataflow::types::{LogicalField, LogicalType};
+use weir_expr::coerce::KNOWN_AS;
 
 use super::expr::{AggregateCall, Analyzer};
 use super::over_window::Direction;
@@ -54,7 +55,7 @@ impl Arguments<'_> {
 /// The scalar function that sorts what ARRAY_AGG has collected.
 pub(super) const SORTED_ARRAY_AGG: &str = "__sorted_array_agg";
 
-/// Where the rows of a call come from decides how variances are computed: Flink sums squares with OVER, and distances from the mean elsewhere.
+/// Variances keep sums of squares with OVER, and distances from the mean elsewhere.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Place {
     Grouped,
@@ -196,24 +197,22 @@ fn sorted_array(
     })
 }
 
-pub(super) fn is_variance(name: &str) -> bool {
-    COMPOSITE.contains(&name) && (name.starts_with("STDDEV") || name.starts_with("VAR"))
-}
-
-/// Resolves `$STDDEV_POP(sum of squares, sum, count)` and its kin, which MATCH_RECOGNIZE puts in place of a variance.
+/// Resolves `$STDDEV_POP(sum of squares, sum, count, result)` and its kin, which MATCH_RECOGNIZE puts in place of a variance.
 pub(super) fn variance_of_sums(
     analyzer: &mut Analyzer<'_>,
     name: &str,
     function: &Function,
 ) -> Result<Option<Expr>> {
-    let Some(name) = name.strip_prefix('$').filter(|name| is_variance(name)) else {
+    let is_variance =
+        |known: &&str| name.strip_prefix('$') == Some(known) && Variance::of(known).is_some();
+    let Some(name) = COMPOSITE.into_iter().find(is_variance) else {
         return Ok(None);
     };
     let sums = arguments(name, function)?.expressions.into_iter();
     let sums = sums.map(|sum| analyzer.typed(sum)).collect::<Result<_>>()?;
-    let [(squares, _), sum, (count, _)] = one(name, sums)?;
+    let [(squares, _), sum, (count, _), (result, _)] = one(name, sums)?;
     let composite = variance(name, vec![sum.clone()], Place::Over)?;
-    (composite.result)(&[squares, sum.0, count]).map(Some)
+    (composite.result)(&[squares, sum.0, count, result]).map(Some)
 }
 
 fn one<const N: usize>(
@@ -353,7 +352,11 @@ fn percentile(mut arguments: Vec<(Expr, LogicalField)>) -> Result<Composite> {
     })
 }
 
-fn variance(name: &str, arguments: Vec<(Expr, LogicalField)>, place: Place) -> Result<Composite> {
+fn variance(
+    name: &'static str,
+    arguments: Vec<(Expr, LogicalField)>,
+    place: Place,
+) -> Result<Composite> {
     let [(argument, field)] = one(name, arguments)?;
     if !is_numeric(&field) {
         return Err(SqlError::new(format!(
@@ -392,14 +395,17 @@ fn variance(name: &str, arguments: Vec<(Expr, LogicalField)>, place: Place) -> R
             }),
         });
     }
+    // The last part is the result. The others, and the formula, only identify the operators and their state.
     let squared = binary_expr(argument.clone(), Operator::Multiply, argument.clone());
+    let squared = scalar(KNOWN_AS, vec![squared])?;
     let part = |function, argument| Part { function, argument };
     let count_type = type_of_variance(&field);
     Ok(Composite {
         parts: vec![
             part("SUM", squared),
             part("SUM", argument.clone()),
-            part("COUNT", argument),
+            part("COUNT", argument.clone()),
+            part(name, argument),
         ],
         result: Box::new(move |parts| {
             let count = cast(parts[2].clone(), count_type.clone());
@@ -410,12 +416,13 @@ fn variance(name: &str, arguments: Vec<(Expr, LogicalField)>, place: Place) -> R
                 true => divisor(parts[2].clone(), true),
                 false => count,
             };
-            finish(binary_expr(distances, Operator::Divide, divisor))
+            let formula = finish(binary_expr(distances, Operator::Divide, divisor))?;
+            scalar(KNOWN_AS, vec![formula, parts[3].clone()])
         }),
     })
 }
 
-/// The type of the result, to which Flink also casts the count before it divides the square of a sum by it.
+/// The type of the result.
 fn type_of_variance(field: &LogicalField) -> LogicalType {
     match field.logical_type {
         LogicalType::Decimal(_, scale) => LogicalType::Decimal(38, scale.max(6)),

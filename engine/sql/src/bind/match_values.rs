@@ -6,8 +6,9 @@ use datafusion_expr::Expr;
 use sqlparser::ast::{
     self, AccessExpr, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, Subscript, VisitorMut,
 };
-use weir_dataflow::agg::{ARRAY_AGG_IGNORE_NULLS, MATCH_ROWTIME};
+use weir_dataflow::agg::{ARRAY_AGG_IGNORE_NULLS, MATCH_ROWTIME, Variance};
 use weir_dataflow::types::LogicalField;
+use weir_expr::coerce::KNOWN_AS;
 use weir_proto::v1::match_value::Pick;
 
 use super::aggregate;
@@ -150,16 +151,17 @@ impl Values {
         }
         Ok(Some(match argument {
             Some(_) if known == "ARRAY_AGG" => self.array_agg(function)?,
-            Some(argument) if composite::is_variance(known) => {
+            Some(argument) if Variance::of(known).is_some() => {
                 let square = ast::Expr::BinaryOp {
                     left: Box::new(argument.clone()),
                     op: ast::BinaryOperator::Multiply,
                     right: Box::new(argument.clone()),
                 };
                 let sums = [
-                    ("SUM", square),
+                    ("SUM", call_in_place_of(function, KNOWN_AS, [square])),
                     ("SUM", argument.clone()),
-                    ("COUNT", argument),
+                    ("COUNT", argument.clone()),
+                    (known, argument),
                 ];
                 let sums = sums.map(|(name, value)| self.aggregate(variable, name, Some(value)));
                 call_in_place_of(function, &format!("${known}"), sums)
@@ -443,6 +445,11 @@ pub(super) fn resolve(
             let at = projection.iter().position(|known| *known == typed);
             of = Some(at.unwrap_or_else(|| {
                 projection.push(typed);
+                // The name is part of the operator's identity, which the parts of a variance stand for.
+                let earlier = values.asked[..index].iter();
+                let index = earlier
+                    .filter(|asked| Variance::of(asked.function).is_none())
+                    .count();
                 columns.push(column(&format!("$argument{index}"), field));
                 columns.len() - 1
             }));

@@ -2,6 +2,7 @@
 //!
 //! A call stands in its expression as the column `$over0`, `$over1` ..., until [`Overs::append`] has said where its result is.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use arrow::datatypes::DataType;
@@ -13,6 +14,7 @@ use sqlparser::ast::{
     NamedWindowDefinition, NullTreatment, Spanned, WindowSpec, WindowType,
 };
 use sqlparser::tokenizer::Location;
+use weir_dataflow::agg::{UNREAD_SUM, Variance};
 use weir_dataflow::types::{LogicalField, LogicalType};
 use weir_expr::coerce::types::check_order;
 
@@ -38,6 +40,8 @@ const OVER_ONLY: [&str; 5] = ["ROW_NUMBER", "RANK", "DENSE_RANK", "LAG", "LEAD"]
 pub(super) struct Overs {
     named: Vec<NamedWindowDefinition>,
     calls: Vec<(Call, Location)>,
+    /// The calls that are not only parts of others.
+    written: BTreeSet<usize>,
 }
 
 /// A call, its parts as they are written: not yet coerced, and over whatever the SELECT's expressions are over.
@@ -91,7 +95,11 @@ pub(super) fn collect(
                     overs.calls.len() - 1
                 })
             });
-            (places.collect::<Vec<_>>(), composite)
+            let places: Vec<usize> = places.collect();
+            if composite.is_none() {
+                overs.written.extend(&places);
+            }
+            (places, composite)
         });
     analyzer.clause = clause;
     analyzer.overs = Some(overs);
@@ -228,7 +236,10 @@ fn calls_of(
     let calls = composite.parts.iter().map(|part| Call {
         digest: 0,
         function: part.function,
-        arguments: vec![part.argument.clone()],
+        arguments: match Variance::of(part.function) {
+            Some(_) => vec![part.argument.clone(), composite.parts[0].argument.clone()],
+            None => vec![part.argument.clone()],
+        },
         offset: 0,
         distinct,
         window: window.clone(),
@@ -281,7 +292,7 @@ impl Overs {
     pub fn new(named: &[NamedWindowDefinition]) -> Self {
         Self {
             named: named.to_vec(),
-            calls: Vec::new(),
+            ..Self::default()
         }
     }
 
@@ -342,10 +353,13 @@ impl Overs {
         }
         let mut over_calls = Vec::with_capacity(calls.len());
         let mut results = Vec::with_capacity(calls.len());
-        for call in calls {
-            let (call, place) = &self.calls[*call];
-            let (call, result) =
+        for number in calls {
+            let (call, place) = &self.calls[*number];
+            let (mut call, result) =
                 type_call(call, &mut before, typed).map_err(|error| error.at_location(*place))?;
+            if call.call.function == "SUM" && !self.written.contains(number) {
+                UNREAD_SUM.clone_into(&mut call.call.function);
+            }
             over_calls.push(call);
             results.push(result);
         }
@@ -407,6 +421,9 @@ fn type_call(call: &Call, before: &mut Before, typed: &Typed<'_>) -> Result<(Ove
         }
         types.push(field.clone());
         arguments.push(before.add((expr, field)));
+    }
+    if Variance::of(call.function).is_some() {
+        types.truncate(1);
     }
     let field = result_type(call, &types)?;
     // COUNT of what is never NULL counts rows.

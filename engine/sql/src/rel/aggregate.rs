@@ -1,6 +1,6 @@
 //! The result types of aggregate functions, as in Flink.
 
-use weir_dataflow::agg::ARRAY_AGG_IGNORE_NULLS;
+use weir_dataflow::agg::{ARRAY_AGG_IGNORE_NULLS, Variance};
 use weir_dataflow::types::{LogicalField, LogicalType};
 
 use crate::error::{Result, SqlError};
@@ -77,7 +77,9 @@ pub(crate) fn result_type(
         .map_err(|error| SqlError::new(error.to_string()))?;
     Ok(LogicalField {
         logical_type: result.logical_type,
-        nullable: argument.nullable || may_be_empty,
+        nullable: argument.nullable
+            || may_be_empty
+            || Variance::of(function).is_some_and(|variance| variance.of_sample),
     })
 }
 

@@ -51,6 +51,23 @@ pub(crate) fn can_fail(expr: &Expr) -> bool {
     found.unwrap_or(true)
 }
 
+/// Whether an expression has arithmetic whose result may not fit. That is so rare that it can still serve as a guard.
+fn can_overflow(expr: &Expr) -> bool {
+    let found = expr.exists(|node| {
+        Ok(match node {
+            Expr::BinaryExpr(BinaryExpr { op, .. }) => {
+                matches!(op, Operator::Plus | Operator::Minus | Operator::Multiply)
+            }
+            Expr::Negative(_) => true,
+            Expr::ScalarFunction(call) => {
+                ["__plus", "__minus", "__times", "ABS", "ROUND"].contains(&call.name())
+            }
+            _ => false,
+        })
+    });
+    found.unwrap_or(true)
+}
+
 fn names_text_type(argument: &Expr) -> bool {
     matches!(argument, Expr::Literal(ScalarValue::Utf8(Some(name)), _)
         if name.contains("CHAR") || name.contains("STRING"))
@@ -129,7 +146,7 @@ pub(crate) fn split(
             kept.push(condition);
             continue;
         };
-        if !can_fail(plain) {
+        if !can_fail(plain) && !can_overflow(plain) {
             moved.push(rewritten);
             continue;
         }

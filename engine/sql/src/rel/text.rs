@@ -5,10 +5,11 @@
 use arrow::util::display::array_value_to_string;
 use datafusion_common::ScalarValue;
 use datafusion_expr::{BinaryExpr, Expr, Operator};
-use weir_dataflow::agg::LAST_ROW;
+use weir_dataflow::agg::{LAST_ROW, stored_name};
 use weir_dataflow::types::LogicalField;
 use weir_dataflow::variant::is_variant;
 use weir_expr::coerce::is_annotation;
+use weir_expr::functions::{NEGATE, without_wrapping};
 
 use super::expr::FIELD_ACCESS;
 use super::inputs::as_input_ref;
@@ -45,7 +46,7 @@ pub(crate) fn aggregate(call: &Aggregate, columns: &[Column]) -> String {
     let function = match call.function.as_str() {
         // Savepoints know the operator by this name.
         LAST_ROW => "LAST_VALUE",
-        function => function,
+        function => stored_name(function),
     };
     format!("{function}({distinct}{arguments}){filter}")
 }
@@ -158,6 +159,10 @@ impl Printer<'_> {
     }
 
     fn call(&self, function: &str, arguments: &[Expr]) -> String {
+        let function = without_wrapping(function);
+        if let (NEGATE, [value]) = (function, arguments) {
+            return format!("-{}", self.operand(value));
+        }
         if function == FIELD_ACCESS
             && let [value, fields @ ..] = arguments
         {
@@ -200,9 +205,9 @@ fn without_annotation(expr: &Expr) -> &Expr {
 
 /// The operator that a function of ours stands for.
 fn operator(function: &str) -> Option<&'static str> {
-    Some(match function {
+    Some(match without_wrapping(function) {
         "__plus" => "+",
-        "__minus" => "-",
+        "__minus" | NEGATE => "-",
         "__times" => "*",
         "__divide" => "/",
         "__concat" => "||",

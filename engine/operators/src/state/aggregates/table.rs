@@ -230,8 +230,7 @@ impl AggregateTable {
                 self.origins[slot as usize] = Origin::Written;
             }
             writes.put_with(GROUPS, group, &key, |out| {
-                out.push(VERSION);
-                self.accumulators.encode(slot, out);
+                self.accumulators.encode(slot, out)
             });
         }
     }

@@ -3,6 +3,7 @@
 //! Frozen: savepoints store these UIDs, so a change of one character makes jobs lose their state. EXPLAIN has its own wording.
 
 use datafusion_expr::Expr;
+use weir_dataflow::agg::Variance;
 use weir_proto::v1;
 use weir_proto::v1::match_recognize::Skip;
 use weir_proto::v1::match_value::Pick;
@@ -77,7 +78,10 @@ pub(in crate::lower) fn over(over: &Over) -> String {
         let direction = if key.descending { " DESC" } else { "" };
         format!("{}{direction}", columns[key.column].name)
     });
-    let calls = over.calls.iter().map(|over| {
+    // The parts of a variance stand for it.
+    let calls = over.calls.iter();
+    let calls = calls.filter(|over| Variance::of(&over.call.function).is_none());
+    let calls = calls.map(|over| {
         let call = text::aggregate(&over.call, columns);
         match over.call.function.as_str() {
             "ROW_NUMBER" | "RANK" | "DENSE_RANK" | "PERCENT_RANK" | "CUME_DIST" => {

@@ -1,0 +1,123 @@
+//! The sum of the squared distances from the mean, by Welford's algorithm as in Flink. Values cannot be retracted from it.
+
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, AsArray, Float64Array, Int64Array, StructArray};
+use arrow::datatypes::{DataType, Float64Type, Int64Type};
+use weir_dataflow::Result;
+
+use super::column::mismatch;
+
+/// The values of one group.
+#[derive(Debug, Clone, Copy, Default, PartialEq)]
+pub struct Welford {
+    pub count: i64,
+    pub mean: f64,
+    pub squares: f64,
+}
+
+impl Welford {
+    /// A value more.
+    pub fn add(&mut self, value: f64) {
+        self.count += 1;
+        let before = value - self.mean;
+        self.mean += before / self.count as f64;
+        self.squares += before * (value - self.mean);
+    }
+
+    /// The values of two groups.
+    pub fn merge(&mut self, other: Self) {
+        if other.count <= 0 {
+            self.count += other.count;
+            return;
+        }
+        if self.count == 0 {
+            *self = other;
+            return;
+        }
+        let (ours, theirs) = (self.count as f64, other.count as f64);
+        let count = self.count + other.count;
+        let apart = other.mean - self.mean;
+        *self = Self {
+            count,
+            mean: self.mean + theirs / count as f64 * apart,
+            squares: self.squares + other.squares + ours * theirs / count as f64 * apart * apart,
+        };
+    }
+
+    /// `None` without values.
+    pub fn distances(self) -> Option<f64> {
+        (self.count > 0).then_some(self.squares)
+    }
+}
+
+/// Partial results.
+pub fn gather(groups: impl Iterator<Item = Welford>, data_type: &DataType) -> Result<ArrayRef> {
+    let DataType::Struct(fields) = data_type else {
+        return Err(mismatch());
+    };
+    let (mut counts, mut means, mut squares) = (Vec::new(), Vec::new(), Vec::new());
+    for group in groups {
+        counts.push(group.count);
+        means.push(group.mean);
+        squares.push(group.squares);
+    }
+    let columns: Vec<ArrayRef> = vec![
+        Arc::new(Int64Array::from(counts)),
+        Arc::new(Float64Array::from(means)),
+        Arc::new(Float64Array::from(squares)),
+    ];
+    Ok(Arc::new(StructArray::try_new(
+        fields.clone(),
+        columns,
+        None,
+    )?))
+}
+
+/// From [`gather`].
+pub fn scatter(partial: &ArrayRef) -> Result<Vec<Welford>> {
+    let columns = partial.as_struct_opt().ok_or_else(mismatch)?.columns();
+    let [counts, means, squares] = columns else {
+        return Err(mismatch());
+    };
+    let floats = |column: &ArrayRef| {
+        let floats = column.as_primitive_opt::<Float64Type>();
+        floats.map(|floats| floats.values().clone())
+    };
+    let counts = counts.as_primitive_opt::<Int64Type>();
+    match (counts, floats(means), floats(squares)) {
+        (Some(counts), Some(means), Some(squares)) => Ok(counts
+            .values()
+            .iter()
+            .zip(means.iter().zip(squares.iter()))
+            .map(|(count, (mean, squares))| Welford {
+                count: *count,
+                mean: *mean,
+                squares: *squares,
+            })
+            .collect()),
+        _ => Err(mismatch()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn of(values: &[f64]) -> Welford {
+        let mut distances = Welford::default();
+        values.iter().for_each(|value| distances.add(*value));
+        distances
+    }
+
+    #[test]
+    fn merging_gives_what_counting_gives() {
+        let all = of(&[2.0, 4.0, 4.0, 4.0, 5.0, 5.0, 7.0, 9.0]);
+        assert!((all.squares - 32.0).abs() < 1e-9);
+        let mut merged = of(&[2.0, 4.0, 4.0]);
+        merged.merge(of(&[4.0, 5.0, 5.0, 7.0, 9.0]));
+        assert!((merged.squares - 32.0).abs() < 1e-9 && merged.count == 8);
+        merged.merge(Welford::default());
+        assert_eq!(merged.count, 8);
+    }
+}
