@@ -437,6 +437,8 @@ pub(super) fn resolve(
     let mut columns = input.columns.clone();
     let mut values = Vec::with_capacity(asked.len());
     let mut value_columns = Vec::with_capacity(asked.len());
+    // Numbers the arguments, whose names identify the operator. The parts of a variance stand for it.
+    let mut number = 0;
     for (index, asked) in asked.into_iter().enumerate() {
         let mut of = None;
         if let Some(argument) = &asked.argument {
@@ -445,15 +447,11 @@ pub(super) fn resolve(
             let at = projection.iter().position(|known| *known == typed);
             of = Some(at.unwrap_or_else(|| {
                 projection.push(typed);
-                // The name is part of the operator's identity, which the parts of a variance stand for.
-                let earlier = values.asked[..index].iter();
-                let index = earlier
-                    .filter(|asked| Variance::of(asked.function).is_none())
-                    .count();
-                columns.push(column(&format!("$argument{index}"), field));
+                columns.push(column(&format!("$argument{number}"), field));
                 columns.len() - 1
             }));
         }
+        number += usize::from(Variance::of(asked.function).is_none());
         let field = match (asked.pick, of) {
             (Pick::Aggregate, of) => {
                 let arguments: Vec<LogicalField> =
