@@ -123,7 +123,7 @@ impl Definition {
         }
     }
 
-    /// Notes an operation whose result wraps around or is rounded to fit this type.
+    /// Notes an operation whose result can overflow or is rounded to fit this type.
     pub fn note_arithmetic(&mut self, result: &DataType) {
         let width = result.primitive_width().unwrap_or(0);
         let operation = match result {

@@ -252,7 +252,7 @@ impl<'a> Stage<'a> {
         columns
     }
 
-    /// An integer SUM is stored in 64 bits, but its result wraps around in the type of its argument.
+    /// An integer SUM is wide in the state, but its result must fit the type of its argument.
     fn note_sums(&self, output: &mut [Definition]) {
         let Some(input) = self.inputs.first() else {
             return;

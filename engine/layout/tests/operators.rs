@@ -11,6 +11,7 @@ use weir_dataflow::testing::{
 use weir_dataflow::{Batch, KeyedState, OperatorStates, StateTable};
 use weir_layout::describe::describe_operator;
 use weir_layout::tables::Placed;
+use weir_layout::tables::number::GROUPS;
 use weir_layout::{RowReader, check_operator};
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
@@ -124,6 +125,39 @@ fn sales(v: DataType) -> [Column; 5] {
         ("who", Utf8),
         ("paid", Boolean),
     ]
+}
+
+#[test]
+fn extended_sums_are_read_migrated_and_versioned() {
+    let input = [("k", Utf8), ("d", Float64), ("n", Int64)];
+    let old = group_job(&input, &[Utf8, Float64, Int64], &["SUM 1", "AVG 2"], true);
+    let large = i64::MAX;
+    let rows = format!("a 1e20 {large}\na 1 {large}\nb 0.5 1");
+    let snapshot = old.start(&rows).snapshot().unwrap();
+    let mut versions = Vec::new();
+    for state in &snapshot.keyed {
+        let mut visit = |_, _: &[u8], value: &[u8]| {
+            versions.push(value[0]);
+            Ok(true)
+        };
+        state.clone().scan(GROUPS, &mut visit).unwrap();
+    }
+    versions.sort_unstable();
+    assert_eq!(versions, [1, 2]);
+
+    let calls = ["COUNT", "AVG 2", "SUM 1"];
+    let new = group_job(&input, &[Utf8, Int64, Int64, Float64], &calls, true);
+    let mut harness = new.resume(&old.description(), snapshot);
+    new.push(
+        &mut harness,
+        0,
+        &format!("-D a 1e20 {large}\n+I a 0.1 {large}"),
+    );
+    assert_eq!(harness.rows().unwrap()[1], format!("+U a 2 {large} 1.1"));
+
+    let floats = group_job(&input, &[Utf8, Float64], &["SUM 1"], true);
+    let snapshot = floats.start("a 0.1 0\na 1 0").snapshot().unwrap();
+    assert_eq!(tables(&floats.description(), &snapshot)[1], "+I a 1.1 2 2");
 }
 
 #[test]

@@ -10,7 +10,7 @@ use datafusion_common::{DataFusionError, Result, exec_datafusion_err, internal_e
 use weir_common::settings::INTEGER_OVERFLOW;
 
 use super::call::Call;
-use super::function::Function;
+use super::function::{Function, Kernel};
 use super::params::{Param, Returns};
 use crate::coerce::types::Arithmetic;
 
@@ -34,9 +34,11 @@ pub(super) enum Overflow {
 
 pub(super) fn functions() -> Vec<Function> {
     use Overflow::{Fail, Wrap};
-    let one = |name, kernel| Function::new(name, &[Param::Any], Returns::Argument(0), kernel);
-    let two =
-        |name, kernel| Function::new(name, &[Param::Any; 2], Returns::Argument(0), kernel).strict();
+    let one =
+        |name, kernel: Kernel| Function::new(name, &[Param::Any], Returns::Argument(0), kernel);
+    let two = |name, kernel: Kernel| {
+        Function::new(name, &[Param::Any; 2], Returns::Argument(0), kernel).strict()
+    };
     vec![
         one(NEGATE, |call| negate(call, Fail)).strict(),
         one("__wrapping:__negate", |call| negate(call, Wrap)).strict(),
@@ -146,14 +148,14 @@ pub(super) fn relabel(array: ArrayRef, data_type: &DataType) -> Result<ArrayRef>
 }
 
 /// `operation` gives a wrapped result, and whether it overflowed. An error names the type `shown`.
-pub(super) fn each<From: ArrowPrimitiveType, To: ArrowPrimitiveType>(
+pub(super) fn each<In: ArrowPrimitiveType, Out: ArrowPrimitiveType>(
     array: &ArrayRef,
     shown: &DataType,
     overflow: Overflow,
-    operation: impl Fn(From::Native) -> (To::Native, bool) + Copy,
+    operation: impl Fn(In::Native) -> (Out::Native, bool) + Copy,
 ) -> Result<ArrayRef> {
-    let values = array.as_primitive::<From>().values().iter().copied();
-    collect::<To>(
+    let values = array.as_primitive::<In>().values().iter().copied();
+    collect::<Out>(
         values.map(operation),
         array.nulls().cloned(),
         shown,

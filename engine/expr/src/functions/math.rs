@@ -281,9 +281,9 @@ fn round_double(value: f64, digits: i32, rounding: Rounding) -> f64 {
     let rounded = || {
         let text = format!("{value:e}");
         let (mantissa, exponent) = text.split_once('e')?;
-        // A DOUBLE is written with at most 17 digits.
-        let unscaled = decimal::parse(mantissa, 38, 16)??;
-        let exponent = exponent.parse::<i64>().ok()? - 16;
+        let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
+        let unscaled = [whole, fraction].concat().parse().ok()?;
+        let exponent = exponent.parse::<i64>().ok()? - fraction.len() as i64;
         let kept = rounding.clear(unscaled, -i64::from(digits) - exponent)?;
         format!("{kept}e{exponent}").parse().ok()
     };

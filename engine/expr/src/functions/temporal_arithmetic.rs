@@ -1,6 +1,6 @@
 //! Dates, times and timestamps plus or minus intervals.
 
-use arrow::array::{Array, ArrayRef, AsArray};
+use arrow::array::{ArrayRef, AsArray};
 use arrow::datatypes::{
     ArrowPrimitiveType, DataType, Date32Type, DurationMillisecondType, IntervalUnit,
     IntervalYearMonthType, Time32MillisecondType, TimeUnit, TimestampMicrosecondType,

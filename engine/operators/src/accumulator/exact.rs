@@ -46,8 +46,8 @@ impl From<f64> for Exact {
         if !value.is_finite() {
             return Self::special(value, 1);
         }
-        let (biased, fraction) = (value.to_bits() >> 52 & 0x7ff, value.to_bits() << 12 >> 12);
-        let mantissa = i128::from(fraction | u64::from(biased > 0) << 52);
+        let (biased, fraction) = ((value.to_bits() >> 52) & 0x7ff, value.to_bits() % (1 << 52));
+        let mantissa = i128::from(fraction | (u64::from(biased > 0) << 52));
         let zeros = mantissa.trailing_zeros().min(52);
         Self {
             small: if value < 0.0 { -mantissa } else { mantissa } >> zeros,

@@ -382,3 +382,43 @@ pub(super) fn extension<'a>(
     let mut content = Reader(reader.bytes()?);
     Ok(Some((f64::from_le_bytes(content.array()?), content)))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn restored(mut sums: Sums, stored: &[u8]) -> Sums {
+        sums.grow(1);
+        sums.decode(0, &mut Reader(stored)).unwrap();
+        sums
+    }
+
+    #[test]
+    fn a_sum_that_an_earlier_release_lost_stays_lost() {
+        let decimal = restored(Sums::Decimal(Vec::new()), &i128::MAX.to_le_bytes());
+        let mut bytes = Vec::new();
+        assert!(decimal.encode(0, &mut bytes));
+        let decimal = restored(Sums::Decimal(Vec::new()), &bytes);
+        assert_eq!(decimal.excess(0).unwrap().0, LOST);
+
+        let exact = Sums::Exact(Vec::new(), Terms::Floats);
+        let mut float = restored(exact, &f64::INFINITY.to_le_bytes());
+        let infinity = Values::Float(vec![f64::INFINITY].into());
+        float.update(&[0], Some(&[-1]), &infinity).unwrap();
+        assert!(!exact_at(&float.gather(&[0]), 0).unwrap().is_finite());
+    }
+
+    #[test]
+    fn the_parts_of_a_wide_sum_add_up_to_it() {
+        let storage = DataType::Decimal128(38, 0);
+        let [mut local, mut global] = [&storage; 2].map(Sums::new);
+        local.grow(1);
+        global.grow(1);
+        let values = Values::Wide(&[-MAX_DECIMAL, -MAX_DECIMAL, -7]);
+        local.update(&[0; 3], None, &values).unwrap();
+        assert_eq!(local.parts(0), 3);
+        let parts = local.gather_parts(&[(0, 0), (0, 1), (0, 2)], &storage);
+        global.merge(&[0; 3], &parts.unwrap()).unwrap();
+        assert_eq!(&global.gather(&[0]), &local.gather(&[0]));
+    }
+}

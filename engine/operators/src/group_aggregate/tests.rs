@@ -2,6 +2,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use arrow::datatypes::DataType;
 use proptest::prelude::*;
+use weir_dataflow::row_problems::RowProblems;
 use weir_dataflow::testing::{Harness, batch, schema};
 use weir_proto::v1::operator::Kind;
 
@@ -177,6 +178,28 @@ fn two_phases_give_what_one_gives() {
     second.push(0, batch(&between, &text).unwrap()).unwrap();
     assert_eq!(second.rows().unwrap(), push(&mut single, rows));
     assert_eq!(first.state_entries(), 0);
+}
+
+#[test]
+fn a_group_has_no_row_while_its_result_overflows() {
+    let fixture = fixture(&spec(&["SUM 1"], false));
+    let problems = RowProblems::default().with_dead_letters(v1::DeadLetters::DroppedAndFailed);
+    let context = || {
+        let mut context = fixture.context(0, 1);
+        context.info.row_problems = problems.clone();
+        context
+    };
+    let mut harness = Harness::open_with(fixture.operator(), context()).unwrap();
+    let row = |value: i64| format!("1 {value} x true 0");
+    push(&mut harness, &row(5));
+    assert_eq!(push(&mut harness, &row(i64::MAX)), ["-D 1 5"]);
+    let letters = problems.take_dead_letters();
+    assert!(letters[0].reason.contains("SUM(v) overflows BIGINT"));
+    assert_eq!(letters[0].record.as_deref(), Some(r#"{"k":1}"#));
+    let snapshot = harness.snapshot().unwrap();
+    let mut harness = Harness::restore(fixture.operator(), context(), &snapshot).unwrap();
+    assert!(push(&mut harness, &row(1)).is_empty());
+    assert_eq!(push(&mut harness, &row(-i64::MAX)), ["+I 1 6"]);
 }
 
 #[test]

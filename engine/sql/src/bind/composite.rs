@@ -204,7 +204,7 @@ pub(super) fn variance_of_sums(
     function: &Function,
 ) -> Result<Option<Expr>> {
     let is_variance =
-        |known: &&str| name.strip_prefix('$') == Some(known) && Variance::of(known).is_some();
+        |known: &&str| name.strip_prefix('$') == Some(*known) && Variance::of(known).is_some();
     let Some(name) = COMPOSITE.into_iter().find(is_variance) else {
         return Ok(None);
     };
