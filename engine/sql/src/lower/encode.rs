@@ -16,7 +16,7 @@ use weir_proto::v1;
 use crate::budget;
 use crate::error::{Result, SqlError};
 use crate::rel::inputs::as_input_ref;
-use crate::rel::{Column, error, expr_schema, python, row_schema, text};
+use crate::rel::{Column, error, expr_schema, fold, python, row_schema, text};
 
 /// The function that `||` is.
 const CONCAT: &str = "__concat";
@@ -33,6 +33,9 @@ pub(super) fn expr(expr: &Expr, columns: &[Column]) -> Result<v1::Expr> {
 fn in_schema(expr: &Expr, columns: &[Column], schema: &DFSchema) -> Result<v1::Expr> {
     spend_on(expr)?;
     python::refuse(expr, "this position")?;
+    if let Some(error) = fold::constant_overflow(expr) {
+        return Err(SqlError::new(error.to_string()));
+    }
     let text = text::expr(expr, columns);
     let failed = |error: &dyn std::fmt::Display| SqlError::new(format!("{text}: {error}"));
     let physical = create_physical_expr(

@@ -1,14 +1,16 @@
 //! What does not depend on a row is computed once, when the query is planned.
 
-use datafusion_common::tree_node::{Transformed, TreeNode};
+use datafusion_common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
 use datafusion_common::{DFSchema, ScalarValue};
 use datafusion_expr::execution_props::ExecutionProps;
 use datafusion_expr::physical_planning_context::PhysicalPlanningContext;
 use datafusion_expr::{Expr, Volatility};
 use datafusion_physical_expr::create_physical_expr;
-use weir_expr::coerce::is_annotation;
+use weir_expr::ExprError;
+use weir_expr::coerce::{KNOWN_AS, is_annotation};
 
 use super::expr::{self, type_of};
+use super::guard::is_arithmetic;
 use crate::budget;
 
 /// A larger constant is left to the task managers. Folding it would take the job manager's memory,
@@ -58,7 +60,7 @@ fn fold_constant(expr: Expr, schema: &DFSchema) -> Expr {
 
 fn to_literal(expr: &Expr, schema: &DFSchema) -> Option<Expr> {
     let logical_type = type_of(expr, schema).ok()?.logical_type;
-    let Some(value) = evaluate(expr) else {
+    let Ok(value) = evaluate(expr) else {
         budget::charge(STEPS_PER_FAILURE);
         return None;
     };
@@ -91,12 +93,43 @@ fn map_operands(expr: Expr, mut map: impl FnMut(Expr) -> Expr) -> Expr {
     mapped.map(|mapped| mapped.data).unwrap_or_default()
 }
 
-fn evaluate(expr: &Expr) -> Option<ScalarValue> {
+/// The error of constant arithmetic that overflows in a folded expression, unless a CASE or a constant condition can skip it.
+pub(crate) fn constant_overflow(expr: &Expr) -> Option<ExprError> {
+    let is_constant = |operand: &Expr| match operand {
+        Expr::Cast(cast) => matches!(*cast.expr, Expr::Literal(..)),
+        other => matches!(other, Expr::Literal(..)),
+    };
+    let mut found = None;
+    // The closures never fail, so neither do the walks.
+    let _ = expr.apply(|node| {
+        let mut constants = Vec::new();
+        node.apply_children(|operand| {
+            constants.push(is_constant(operand));
+            Ok(TreeNodeRecursion::Continue)
+        })?;
+        if found.is_none() && is_arithmetic(node) && !constants.contains(&false) {
+            found = evaluate(node).err();
+        }
+        let can_skip = match node {
+            Expr::BinaryExpr(binary) => binary.op.is_logic_operator() && constants.contains(&true),
+            Expr::ScalarFunction(call) => call.name() == KNOWN_AS,
+            other => matches!(other, Expr::Case(_)),
+        };
+        Ok(if can_skip {
+            TreeNodeRecursion::Jump
+        } else {
+            TreeNodeRecursion::Continue
+        })
+    });
+    found
+}
+
+fn evaluate(expr: &Expr) -> weir_expr::Result<ScalarValue> {
     let physical = create_physical_expr(
         expr,
         &DFSchema::empty(),
         &ExecutionProps::new(),
         &PhysicalPlanningContext::default(),
-    );
-    weir_expr::eval::evaluate_constant(&physical.ok()?, FOLDED_BYTES).ok()
+    )?;
+    weir_expr::eval::evaluate_constant(&physical, FOLDED_BYTES)
 }

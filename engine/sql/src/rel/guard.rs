@@ -53,19 +53,21 @@ pub(crate) fn can_fail(expr: &Expr) -> bool {
 
 /// Whether an expression has arithmetic whose result may not fit. That is so rare that it can still serve as a guard.
 fn can_overflow(expr: &Expr) -> bool {
-    let found = expr.exists(|node| {
-        Ok(match node {
-            Expr::BinaryExpr(BinaryExpr { op, .. }) => {
-                matches!(op, Operator::Plus | Operator::Minus | Operator::Multiply)
-            }
-            Expr::Negative(_) => true,
-            Expr::ScalarFunction(call) => {
-                ["__plus", "__minus", "__times", "ABS", "ROUND"].contains(&call.name())
-            }
-            _ => false,
-        })
-    });
-    found.unwrap_or(true)
+    expr.exists(|node| Ok(is_arithmetic(node))).unwrap_or(true)
+}
+
+/// Whether the node itself fails by an overflow, and in no other way.
+pub(super) fn is_arithmetic(node: &Expr) -> bool {
+    match node {
+        Expr::BinaryExpr(BinaryExpr { op, .. }) => {
+            matches!(op, Operator::Plus | Operator::Minus | Operator::Multiply)
+        }
+        Expr::Negative(_) => true,
+        Expr::ScalarFunction(call) => {
+            ["__plus", "__minus", "__times", "ABS", "ROUND"].contains(&call.name())
+        }
+        _ => false,
+    }
 }
 
 fn names_text_type(argument: &Expr) -> bool {
