@@ -24,7 +24,7 @@ pub const SLICE_END: &str = "$slice_end";
 /// The function that the planner makes variances and standard deviations of: DOUBLE.
 pub const SQUARED_DISTANCES: &str = "$SQUARED_DISTANCES";
 
-/// With OVER and in MATCH_RECOGNIZE, a SUM whose result is not read. Savepoints know it as SUM, and a [`Variance`] uses its state.
+/// With OVER, a SUM whose result is not read. Savepoints know it as SUM, and a [`Variance`] uses its state.
 pub const UNREAD_SUM: &str = "$UNREAD_SUM";
 
 /// The name by which savepoints know an aggregate function.

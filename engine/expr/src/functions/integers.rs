@@ -37,7 +37,7 @@ pub(super) fn functions() -> Vec<Function> {
     let one =
         |name, kernel: Kernel| Function::new(name, &[Param::Any], Returns::Argument(0), kernel);
     let two = |name, kernel: Kernel| {
-        Function::new(name, &[Param::Any; 2], Returns::Argument(0), kernel).strict()
+        Function::new(name, &[Param::Common; 2], Returns::Common, kernel).strict()
     };
     vec![
         one(NEGATE, |call| negate(call, Fail)).strict(),
