@@ -1,7 +1,9 @@
 //! The vertices and edges of a job graph.
 
+use weir_dataflow::agg::{SQUARED_DISTANCES, Variance};
 use weir_dataflow::schema::decode_schema;
 use weir_dataflow::variant;
+use weir_expr::functions::without_wrapping;
 use weir_proto::v1::operator::Kind;
 use weir_proto::v1::{self, Partitioning};
 
@@ -50,7 +52,14 @@ pub(crate) fn format_version(nodes: &[Node]) -> u32 {
         Kind::Unnest(spec) => spec.condition.is_some(),
         _ => false,
     };
-    if nodes.iter().any(needs_version_4) {
+    let needs_version_5 = |node: &Node| match &node.kind {
+        Kind::GroupAggregate(spec) => spec.empty_result != 0,
+        Kind::ChangelogNormalize(spec) => spec.keeps_all,
+        _ => false,
+    };
+    if nodes.iter().any(needs_version_5) || nodes.iter().any(has_newer_arithmetic) {
+        5
+    } else if nodes.iter().any(needs_version_4) {
         4
     } else if nodes.iter().any(needs_version_3) || rel::operator::dead_letter_sink(nodes).is_some()
     {
@@ -66,6 +75,44 @@ fn has_variant(schema: &[u8]) -> bool {
         let mut fields = schema.fields().iter();
         fields.any(|field| variant::occurs_in(field.data_type()))
     })
+}
+
+/// Older task managers lack the wrapping functions, and refuse the state of variances and of exact floating-point sums.
+fn has_newer_arithmetic(node: &Node) -> bool {
+    let is_variance =
+        |function: &str| function == SQUARED_DISTANCES || Variance::of(function).is_some();
+    let needs_exact_sums = |calls: &[v1::AggregateCall], retracts: bool| {
+        let has_floats = || {
+            let schema = decode_schema(&node.schema);
+            schema.is_ok_and(|schema| {
+                schema
+                    .fields()
+                    .iter()
+                    .any(|field| field.data_type().is_floating())
+            })
+        };
+        calls
+            .iter()
+            .map(|call| call.function.as_str())
+            .any(|function| {
+                is_variance(function)
+                    || (retracts && matches!(function, "SUM" | "AVG") && has_floats())
+            })
+    };
+    let mut calls = node.kind.row_expressions().flat_map(properties::calls);
+    calls.any(|(function, _)| without_wrapping(function) != function)
+        || match &node.kind {
+            Kind::GroupAggregate(spec) => needs_exact_sums(&spec.aggregates, spec.input_retracts),
+            Kind::WindowAggregate(spec) => needs_exact_sums(&spec.aggregates, spec.input_retracts),
+            Kind::OverAggregate(spec) => {
+                let mut calls = spec.calls.iter().flat_map(|over| &over.call);
+                calls.any(|call| is_variance(&call.function))
+            }
+            Kind::MatchRecognize(spec) => {
+                spec.values.iter().any(|value| is_variance(&value.function))
+            }
+            _ => false,
+        }
 }
 
 /// IGNORE NULLS is a filter of LAG or LEAD, which older task managers would not apply.
