@@ -18,7 +18,7 @@ use crate::coerce::types::Arithmetic;
 pub const NEGATE: &str = "__negate";
 
 /// Precedes the name of a function in that of its variant that wraps around.
-pub(crate) const WRAPPING: &str = "__wrapping:";
+pub const WRAPPING: &str = "__wrapping:";
 
 /// The function that a wrapping one stands for. Identities use that name, so the setting does not affect them.
 pub fn without_wrapping(function: &str) -> &str {

@@ -44,8 +44,7 @@ use datafusion_expr::ScalarUDF;
 pub(crate) use arithmetic::is_native;
 pub use clock::{set_processing_time, set_watermark};
 pub use function::Function;
-pub(crate) use integers::WRAPPING;
-pub use integers::{NEGATE, without_wrapping};
+pub use integers::{NEGATE, WRAPPING, without_wrapping};
 pub(crate) use params::Argument;
 pub(crate) use random::Sequence;
 

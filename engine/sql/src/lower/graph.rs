@@ -3,7 +3,8 @@
 use weir_dataflow::agg::{SQUARED_DISTANCES, Variance};
 use weir_dataflow::schema::decode_schema;
 use weir_dataflow::variant;
-use weir_expr::functions::without_wrapping;
+use weir_expr::cast::IMPLICIT_CASTS;
+use weir_expr::functions::WRAPPING;
 use weir_proto::v1::operator::Kind;
 use weir_proto::v1::{self, Partitioning};
 
@@ -53,6 +54,7 @@ pub(crate) fn format_version(nodes: &[Node]) -> u32 {
         _ => false,
     };
     let needs_version_5 = |node: &Node| match &node.kind {
+        kind if calls_any(kind, &IMPLICIT_CASTS) => true,
         Kind::GroupAggregate(spec) => spec.empty_result != 0,
         Kind::ChangelogNormalize(spec) => spec.keeps_all,
         _ => false,
@@ -67,6 +69,14 @@ pub(crate) fn format_version(nodes: &[Node]) -> u32 {
     } else {
         weir_proto::BASE_JOB_GRAPH_VERSION
     }
+}
+
+/// Whether an expression anywhere in the operator may call one of the functions. Calls are stored by name.
+fn calls_any(kind: &Kind, functions: &[&str]) -> bool {
+    let mut encoded = Vec::new();
+    kind.encode(&mut encoded);
+    let encoded = String::from_utf8_lossy(&encoded);
+    functions.iter().any(|function| encoded.contains(function))
 }
 
 /// Older task managers would take a VARIANT for a ROW.
@@ -99,8 +109,7 @@ fn has_newer_arithmetic(node: &Node) -> bool {
                     || (retracts && matches!(function, "SUM" | "AVG") && has_floats())
             })
     };
-    let mut calls = node.kind.row_expressions().flat_map(properties::calls);
-    calls.any(|(function, _)| without_wrapping(function) != function)
+    calls_any(&node.kind, &[WRAPPING])
         || match &node.kind {
             Kind::GroupAggregate(spec) => needs_exact_sums(&spec.aggregates, spec.input_retracts),
             Kind::WindowAggregate(spec) => needs_exact_sums(&spec.aggregates, spec.input_retracts),
