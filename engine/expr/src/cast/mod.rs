@@ -15,6 +15,7 @@ use std::sync::Arc;
 use arrow::array::{Array, ArrayRef, AsArray, new_null_array};
 use datafusion_common::{Result, exec_err};
 use weir_common::convert::{self, Rounding};
+use weir_common::settings::INTEGER_OVERFLOW;
 use weir_dataflow::types::LogicalType;
 
 use crate::coerce::types::{BYTES, STRING, is_integer, is_numeric, is_temporal, is_text};
@@ -278,9 +279,17 @@ impl Casting {
         } else if self.excess == Excess::Keep && Self::EXPLICIT.cast(value, from, to).is_ok() {
             exec_err!("{failure} without losing digits; write a CAST to drop them")
         } else {
+            let wrapping = if is_integer(from) && is_integer(to) {
+                format!(
+                    ". To compute a hash, set '{}' to 'WRAP'",
+                    INTEGER_OVERFLOW.key
+                )
+            } else {
+                String::new()
+            };
             exec_err!(
                 "{failure}: the value is out of range; use a type that holds it, or TRY_CAST to \
-                 get NULL"
+                 get NULL{wrapping}"
             )
         }
     }
