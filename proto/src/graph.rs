@@ -106,6 +106,17 @@ impl Kind {
         }
     }
 
+    /// Whether it keeps rows until its input ends, instead of updating them.
+    pub fn holds_output(&self) -> bool {
+        match self {
+            Self::GroupAggregate(spec) => spec.holds_output,
+            Self::Join(spec) => spec.holds_output,
+            Self::Rank(spec) => spec.holds_output,
+            Self::Deduplicate(spec) => spec.holds_output,
+            _ => false,
+        }
+    }
+
     /// The function of each Python call that the operator makes.
     pub fn python_functions(&self) -> Vec<&PythonFunction> {
         python_functions!(self, iter, Kind::python_functions)

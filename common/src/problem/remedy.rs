@@ -61,6 +61,8 @@ actions! {
     DeployScript = "deploy-script";
     /// Run the script on Flink's planner with its jars, because its state is hosted.
     HostScript = "host-script";
+    /// Plan a batch job with operators that update their results, because the snapshot has their state.
+    PlanUpdates = "plan-updates";
     /// Deploy a correction, or stop the application.
     CorrectOrStop = "correct-or-stop";
     /// The command that starts the application.

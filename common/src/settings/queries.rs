@@ -105,6 +105,13 @@ settings! {
         description: "Plans OVER in batch mode with the streaming operators, to [restore a \
             snapshot](releases.md#changed-plans) that has their state.",
     }
+    LEGACY_BATCH_UPDATES: bool = "table.exec.legacy-batch-updates" {
+        kind: Flag,
+        default: Value("false"),
+        impact: Results(Compared),
+        description: "Plans a batch job with operators that update their results, to [restore a \
+            snapshot](releases.md#changed-plans) that has their state.",
+    }
     LOOKUP_CAPACITY: u32 = "table.exec.async-lookup.buffer-capacity" {
         kind: AtLeast(1),
         default: Value("100"),

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use weir_common::problem::{Action, ErrorCode, Problem};
-use weir_common::settings::LEGACY_BATCH_OVER;
+use weir_common::problem::{Action, ErrorCode, Problem, Remedy};
+use weir_common::settings::{LEGACY_BATCH_OVER, LEGACY_BATCH_UPDATES, RUNTIME_MODE};
 use weir_connectors_api::ConnectorRegistry;
 use weir_dataflow::state::{FIRST_SPLITS_LIST, SPLITS_LIST, holds_state};
 use weir_layout::compare::Refusal;
@@ -151,7 +151,7 @@ pub fn differs_only_in_parameters(
 
 fn problem(refusal: Refusal) -> Problem {
     let problem = Problem::new(ErrorCode::IncompatibleState, refusal);
-    let remedies = allowances().chain([Action::DropState.worded(WAY_TO_DROP)]);
+    let remedies = allowances().chain([Action::DropState.worded(WAY_TO_DROP), plan_updates()]);
     remedies.fold(problem, Problem::marking)
 }
 
@@ -180,6 +180,7 @@ fn assign_state(
     let with_migration = |refusal| add_migration(refusal, &manifest);
     refuse_other_job(&manifest, &matching).map_err(with_migration)?;
     refuse_legacy_batch_over(graph, &manifest, &matching, &wanted)?;
+    refuse_batch_updates(graph, &manifest, &matching)?;
     matching.refuse_changed_functions(&manifest)?;
     let abandoned = abandoned_output(graph, &manifest, &matching, connectors);
     if !allow_non_restored_state {
@@ -383,6 +384,36 @@ fn refuse_legacy_batch_over(
         }
         _ => Ok(()),
     }
+}
+
+/// Until release 0.3.0, the operators of a batch job updated their results, so the state of each depends on what others have emitted.
+/// It is not dropped unless the job says which operators it wants: the query itself may be unchanged.
+fn refuse_batch_updates(
+    graph: &v1::JobGraph,
+    manifest: &v1::Manifest,
+    matching: &Matching,
+) -> Result<(), Refusal> {
+    let is_set = |key: &str| graph.options.contains_key(key);
+    if RUNTIME_MODE.get(&graph.options) != "batch"
+        || manifest.query_time_ms.is_some()
+        || is_set(LEGACY_BATCH_UPDATES.key)
+        || LEGACY_BATCH_OVER.get(&graph.options)
+    {
+        return Ok(());
+    }
+    lost(manifest, matching).next().map_or(Ok(()), |part| {
+        Err(format!(
+            "the state of operator '{}' (uid {}) is from a job whose operators update their \
+             results, which those of batch jobs no longer do; to restore it, {}",
+            part.operator_name,
+            part.operator_uid,
+            plan_updates()
+        ))
+    })
+}
+
+fn plan_updates() -> Remedy {
+    Action::PlanUpdates.worded(format!("set '{LEGACY_BATCH_UPDATES}' = 'true'"))
 }
 
 /// The parts whose state no operator takes, although it is still needed. Rows in flight always are.

@@ -10,6 +10,9 @@ use crate::tables::{Describe, Placed, aggregate, join, match_recognize, over, ro
 /// Ends the `detail` of a source or sink whose connector is in a jar.
 pub const JAR_SUFFIX: &str = " from a jar";
 
+/// Ends the `detail` of an operator that has not emitted what it stores.
+const HELD_SUFFIX: &str = " until the input ends";
+
 /// The parts of a description that depend only on the operator and its input schemas.
 pub fn describe_operator(placed: &Placed<'_>) -> Result<v1::OperatorDescription> {
     let inputs = &placed.inputs;
@@ -128,11 +131,16 @@ pub fn describe_operator(placed: &Placed<'_>) -> Result<v1::OperatorDescription>
             ));
         }
     };
+    let held = if placed.kind.holds_output() {
+        HELD_SUFFIX
+    } else {
+        ""
+    };
     Ok(v1::OperatorDescription {
         operator_uid: placed.operator.uid.clone(),
         operator_name: placed.operator.name.clone(),
         kind: kind.to_owned(),
-        detail,
+        detail: detail + held,
         lineage: placed.operator.lineage.clone(),
         unfiltered_lineage: placed.operator.unfiltered_lineage.clone(),
         tables,

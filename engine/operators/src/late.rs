@@ -57,16 +57,20 @@ impl LateRows {
             });
     }
 
-    /// Removes the rows without event time if they can become dead letters. Otherwise they fail a window aggregation.
+    /// Removes the rows without event time if they are to be skipped, or can become dead letters. Otherwise they fail a window aggregation.
     pub fn timed(&self, batch: Batch, window: Option<&v1::WindowSpec>) -> Result<Batch> {
-        let window = window.filter(|window| !window.processing_time && self.0.diverts_errors());
+        let skips = window.is_some_and(|window| window.skips_null_times);
+        let window =
+            window.filter(|window| !window.processing_time && (skips || self.0.diverts_errors()));
         let times =
             window.and_then(|window| batch.data().columns().get(window.time_column as usize));
         let Some(times) = times.filter(|times| times.null_count() > 0) else {
             return Ok(batch);
         };
-        let timeless = Vec::from_iter((0..times.len()).filter(|row| times.is_null(*row)));
-        self.without_time(batch.data(), &timeless);
+        if !skips {
+            let timeless = Vec::from_iter((0..times.len()).filter(|row| times.is_null(*row)));
+            self.without_time(batch.data(), &timeless);
+        }
         batch.filter(&arrow::compute::is_not_null(times)?)
     }
 

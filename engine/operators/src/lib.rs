@@ -10,6 +10,8 @@ mod codec;
 mod conform;
 mod every_change;
 mod failed_rows;
+#[cfg(test)]
+mod held_output_tests;
 mod input;
 mod key_table;
 mod late;
@@ -56,6 +58,7 @@ pub mod window_join;
 pub mod window_rank;
 
 use weir_dataflow::{Error, Operator, Result};
+pub use weir_expr::functions::set_query_time;
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
 

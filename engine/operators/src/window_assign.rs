@@ -100,7 +100,7 @@ impl Operator for WindowAssignOperator {
             })?)?,
         };
         let (mut rows, mut starts, mut ends) = (Vec::new(), Vec::new(), Vec::new());
-        if times.null_count() > 0 {
+        if times.null_count() > 0 && !self.spec.skips_null_times {
             let timeless = Vec::from_iter((0..times.len()).filter(|row| times.is_null(*row)));
             self.late.without_time(batch.data(), &timeless);
         }

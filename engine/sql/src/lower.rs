@@ -23,6 +23,7 @@ mod sink;
 mod source;
 
 use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
 
 use weir_common::settings::{
     AGG_PHASE_STRATEGY, IDLE_TIMEOUT, KEYED_SHUFFLE, MINI_BATCH, MULTI_JOIN, NOT_NULL_ENFORCER,
@@ -40,7 +41,7 @@ use crate::rel::operator::{Input, Node, NodeId, PhysicalPlan};
 use crate::rel::sink::SinkPlan;
 use crate::rel::walk::ByAddress;
 use crate::rel::window_firing::Firing;
-use crate::rel::{Rel, RelOp, RelRef, Window};
+use crate::rel::{Rel, RelOp, RelRef, Window, final_rows, is_updating};
 
 /// The operators of a job.
 pub(crate) fn lower(
@@ -78,6 +79,8 @@ struct Settings {
     pub watermark_interval_ms: u64,
     /// No row is late: the only watermark is the one behind all rows.
     pub batch: bool,
+    /// See [`final_rows`].
+    pub holds_output: bool,
     /// 'table.exec.mini-batch.enabled'
     pub mini_batch: bool,
     pub two_phase: bool,
@@ -172,7 +175,7 @@ impl<'a> Lowering<'a> {
                 refuse_assignment(input, window)?;
                 let inputs = self.lower(input)?;
                 let assign = v1::WindowAssign {
-                    window: Some(window_spec(window)),
+                    window: Some(window_spec(self.context, window)),
                     time_zone: time_zone(self.context, rel),
                 };
                 let meaning = meaning::window_assign(window, &input.columns, &assign.time_zone);
@@ -211,6 +214,17 @@ impl<'a> Lowering<'a> {
             RelOp::Over(over) => self.over(rel, over)?,
             RelOp::Rank(rank) => self.rank(rel, rank)?,
             RelOp::MatchRecognize(matching) => self.match_recognize(rel, matching)?,
+            RelOp::Sort(sort)
+                if sort.order.is_empty()
+                    && final_rows::can_hold(&sort.input)
+                    && self.settings.holds_output =>
+            {
+                let held = Rel {
+                    updating: false,
+                    ..Rel::clone(&sort.input)
+                };
+                return self.lower(&Arc::new(held));
+            }
             RelOp::Sort(sort) => self.sort(rel, sort)?,
         };
         Ok(vec![self.place(node)])
@@ -286,6 +300,11 @@ impl<'a> Lowering<'a> {
     }
 }
 
+/// Whether only the final rows are wanted of an operation that would update its rows.
+fn holds_output(rel: &Rel) -> bool {
+    !rel.updating && is_updating(&rel.op, false)
+}
+
 /// Connectors have checked the value.
 fn own_parallelism(options: &BTreeMap<String, String>, key: &str) -> Option<u32> {
     options.get(key)?.trim().parse().ok()
@@ -345,7 +364,7 @@ fn time_zone(context: &PlanContext<'_>, rel: &Rel) -> String {
     zone.unwrap_or_default()
 }
 
-fn window_spec(window: &Window) -> v1::WindowSpec {
+fn window_spec(context: &PlanContext<'_>, window: &Window) -> v1::WindowSpec {
     v1::WindowSpec {
         kind: window.kind.into(),
         size_ms: window.size_ms,
@@ -353,6 +372,7 @@ fn window_spec(window: &Window) -> v1::WindowSpec {
         offset_ms: window.offset_ms,
         time_column: encode::index(window.time_column),
         processing_time: window.processing_time,
+        skips_null_times: context.options.is_batch(),
     }
 }
 
@@ -375,6 +395,7 @@ fn settings(context: &PlanContext<'_>, has_dead_letter_table: bool) -> Settings 
         nested_enforcer: context.nested_enforcer(),
         watermark_interval_ms: options.millis(&WATERMARK_INTERVAL),
         batch: options.is_batch(),
+        holds_output: final_rows::is_required(options),
         mini_batch: options.value(&MINI_BATCH),
         firing: Firing::of(options),
         multi_join: options.value(&MULTI_JOIN),

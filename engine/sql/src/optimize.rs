@@ -6,6 +6,7 @@ mod batch;
 pub(crate) mod determinism;
 mod empty_input;
 mod guard;
+mod legacy_batch;
 pub(crate) mod materialize;
 mod nested;
 mod prune;
@@ -19,7 +20,6 @@ use std::sync::Arc;
 
 use datafusion_common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion_expr::Expr;
-use weir_common::settings::LEGACY_BATCH_OVER;
 use weir_proto::v1::WindowKind;
 
 use self::push_down::push_down;
@@ -29,7 +29,7 @@ use crate::error::Result;
 use crate::rel::expr::{conjunction, conjuncts, is_cheap};
 use crate::rel::inputs::{as_input_ref, collect_inputs, for_each_input, input_ref, replace_inputs};
 use crate::rel::sink::SinkPlan;
-use crate::rel::{self, Rel, RelOp, RelRef, Scan, WindowSource, size, walk};
+use crate::rel::{self, Rel, RelOp, RelRef, Scan, WindowSource, final_rows, size, walk};
 
 /// All rewriting that one query needs by itself.
 ///
@@ -264,8 +264,12 @@ pub(crate) fn optimize(context: &PlanContext<'_>, rel: &RelRef) -> Result<RelRef
     if !options.is_batch() {
         return apply_rules(&empty_input::rewrite(context, rel)?);
     }
-    let rel = batch::rewrite(context, rel, options.value(&LEGACY_BATCH_OVER))?;
-    Ok(batch::final_rows(apply_rules(&rel)?))
+    if !final_rows::is_required(options) {
+        let rel = legacy_batch::rewrite(context, rel)?;
+        return Ok(final_rows::of(apply_rules(&rel)?));
+    }
+    let rel = final_rows::everywhere(&batch::rewrite(context, rel)?);
+    Ok(final_rows::everywhere(&apply_rules(&rel)?))
 }
 
 /// Reads each table once for all sinks, and only the nested fields that they need.

@@ -143,8 +143,7 @@ fn plan_text(context: &PlanContext<'_>, explained: &Explain) -> Result<String> {
 fn collected(context: &PlanContext<'_>, query: &RelRef) -> Result<SinkPlan> {
     let options = context.options;
     determinism::resolved(options, query, |query| {
-        let rel = row_limit::without_idle_sort(optimize(context, query)?);
-        Ok(sink::collect(rel))
+        optimize(context, query).map(sink::collect)
     })
 }
 

@@ -9,6 +9,7 @@ pub(crate) mod constant;
 pub(crate) mod determinism;
 pub(crate) mod error;
 pub(crate) mod expr;
+pub(crate) mod final_rows;
 pub(crate) mod fold;
 pub(crate) mod guard;
 pub(crate) mod inputs;

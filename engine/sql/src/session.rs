@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 
 use sqlparser::tokenizer::Location;
 use weir_common::local_paths::LocalPaths;
-use weir_common::settings::{FORCE_RECOMPILE, PARALLELISM};
+use weir_common::settings::{FORCE_RECOMPILE, LEGACY_BATCH_UPDATES, PARALLELISM, RESTORE_PATH};
 use weir_connectors_api::ConnectorRegistry;
 use weir_proto::v1::{CatalogChange, JobGraph};
 
@@ -26,6 +26,7 @@ use crate::plan::job::{with_environment, with_settings};
 use crate::plan::merged::plan_merged;
 use crate::plan::schema::query_schema;
 use crate::plan::{self, PlannedQuery, ctas};
+use crate::rel::final_rows;
 use crate::statement::{CompilePlan, Insert, JobStatement, PlanFile, Spanned, Statement};
 use crate::{graph_tables, plan_file, stack};
 
@@ -78,6 +79,8 @@ pub enum StatementResult {
 pub struct PlannedJob {
     /// What to submit.
     pub graph: JobGraph,
+    /// To submit instead if the snapshot that a batch job starts from is of release 0.3.0 or earlier.
+    pub updating_graph: Option<Box<JobGraph>>,
     /// The graph's name.
     pub name: String,
     /// Which statement it is.
@@ -413,7 +416,26 @@ impl Session {
     ) -> Result<StatementResult> {
         let name = self.job_name([(context.catalog, inserts)]);
         let graph = plan::plan_insert(context, inserts, &name)?;
-        Ok(StatementResult::Job(PlannedJob { graph, name, kind }))
+        let mut updating_graph = None;
+        if final_rows::is_required(context.options)
+            && context.options.get(RESTORE_PATH.key).is_some()
+        {
+            let mut options = context.options.clone();
+            options.set(LEGACY_BATCH_UPDATES.key, "true")?;
+            let context = PlanContext {
+                options: &options,
+                ..context.clone()
+            };
+            updating_graph = plan::plan_insert(&context, inserts, &name)
+                .ok()
+                .map(Box::new);
+        }
+        Ok(StatementResult::Job(PlannedJob {
+            graph,
+            updating_graph,
+            name,
+            kind,
+        }))
     }
 
     fn compile_plan(&self, compile: &CompilePlan) -> Result<StatementResult> {
@@ -453,6 +475,7 @@ impl Session {
         };
         let compiled = with_environment(&self.context(), compiled)?;
         Ok(StatementResult::Job(PlannedJob {
+            updating_graph: None,
             graph: with_settings(compiled, &self.options, &name)?,
             name,
             kind: JobKind::Plan,

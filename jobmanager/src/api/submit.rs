@@ -12,9 +12,9 @@ use weir_access::Principal;
 use weir_common::config::S3Config;
 use weir_common::ids::JobId;
 use weir_common::limits;
-use weir_common::problem::Problem;
+use weir_common::problem::{Action, Problem};
 use weir_common::settings::{
-    CLAIM_MODE, Declaration, IGNORE_UNCLAIMED_STATE, PROFILE, RESTORE_PATH,
+    CLAIM_MODE, Declaration, IGNORE_UNCLAIMED_STATE, LEGACY_BATCH_UPDATES, PROFILE, RESTORE_PATH,
 };
 use weir_edits::judge;
 use weir_edits::ledger::Hazard;
@@ -44,6 +44,25 @@ const WRITE_CHECK_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Makes the jobs of a submission; a repeated request gives the same jobs. Returns their IDs and, if it starts from a savepoint, the verdict.
 pub async fn submit(
+    leader: &Arc<Layers>,
+    caller: &Principal,
+    job_defaults: &BTreeMap<String, String>,
+    request: v1::SubmitJobRequest,
+) -> Result<(Vec<String>, Option<v1::EditVerdict>), Status> {
+    let is_script = matches!(request.program, Some(Program::SqlScript(_)));
+    let again = is_script.then(|| request.clone());
+    let first = submit_with(leader, caller, job_defaults, request).await;
+    match (first, again) {
+        (Err(refusal), Some(request)) if Problem::from(&refusal).offers(Action::PlanUpdates) => {
+            let mut defaults = job_defaults.clone();
+            defaults.insert(LEGACY_BATCH_UPDATES.to_string(), "true".to_owned());
+            submit_with(leader, caller, &defaults, request).await
+        }
+        (result, _) => result,
+    }
+}
+
+async fn submit_with(
     leader: &Arc<Layers>,
     caller: &Principal,
     job_defaults: &BTreeMap<String, String>,
@@ -361,6 +380,7 @@ async fn check_savepoint(
     let from = opened.map_err(|error| unreadable(path, &error))?;
     let manifest = from.manifest.unwrap_or_default();
     weir_edits::adopt(graph, &manifest);
+    graph.query_time_ms = manifest.query_time_ms;
     let needs_hosting = graph.hosted.is_none() && weir_layout::hosted::is_hosted(&manifest);
     let is_latest = is_latest_state(leader.term.view().jobs().map(Arc::as_ref), &manifest, path);
     let mut edit = judge(

@@ -281,7 +281,10 @@ fn deploy(
     }
     let common = v1::DeployRequest {
         fence: Some(attempt.fence.clone()),
-        graph: Some(v1::JobGraph::clone(&context.graph)),
+        graph: Some(v1::JobGraph {
+            query_time_ms: jobs.query_time_ms(&context.job_id, &context.graph),
+            ..v1::JobGraph::clone(&context.graph)
+        }),
         restore,
         checkpoint_base,
         kept_vertices: context.kept.vertices(),

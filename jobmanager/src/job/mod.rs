@@ -39,6 +39,7 @@ use std::sync::{Arc, Weak};
 use parking_lot::{Mutex, MutexGuard, RwLock};
 use tokio::sync::Notify;
 use weir_common::ids::JobId;
+use weir_common::settings::RUNTIME_MODE;
 use weir_proto::v1;
 
 pub use action::{Action, Input, Output};
@@ -75,6 +76,13 @@ pub struct Jobs {
 }
 
 impl Jobs {
+    /// The one time of a batch job, which no restart changes.
+    fn query_time_ms(&self, job_id: &str, graph: &v1::JobGraph) -> Option<i64> {
+        let submitted_ms = || Some(self.term.view().job(job_id)?.submitted_ms);
+        let is_batch = RUNTIME_MODE.get(&graph.options) == "batch";
+        is_batch.then(|| graph.query_time_ms.or_else(submitted_ms))?
+    }
+
     /// Takes over the jobs in the log.
     pub fn start(storage: Arc<Storage>, cluster: Arc<Cluster>) -> Arc<Self> {
         let env = Arc::clone(&storage.env);

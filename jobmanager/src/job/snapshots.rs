@@ -176,6 +176,7 @@ fn manifest_of(jobs: &Jobs, fence: &v1::Fence, graph: &v1::JobGraph) -> v1::Mani
         leader_term: fence.leader_term,
         created_ms: jobs.env.clock.now_ms(),
         max_parallelism: graph.max_parallelism,
+        query_time_ms: jobs.query_time_ms(&fence.job_id, graph),
         flink_version: (graph.hosted.as_ref())
             .map(|it| it.flink_version.clone())
             .unwrap_or_default(),

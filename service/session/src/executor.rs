@@ -1,7 +1,7 @@
 //! Executes one statement in two steps: [`plan`] changes the session and the shared catalog, and [`Planned::start`]
 //! does the rest on the cluster. A front end renders the [`Outcome`].
 
-use weir_common::problem::Problem;
+use weir_common::problem::{Action, Problem};
 use weir_common::settings::{DML_SYNC, SAVEPOINT_DIRECTORY};
 use weir_connectors_api::ConnectorRegistry;
 use weir_expr::Zone;
@@ -114,7 +114,13 @@ impl Planned {
                 rows,
             }),
             StatementResult::Job(job) => {
-                Outcome::Insert(cluster.submit_graph(job.graph, "").await?)
+                let first = cluster.submit_graph(job.graph, "").await;
+                Outcome::Insert(match (first, job.updating_graph) {
+                    (Err(refusal), Some(graph)) if refusal.offers(Action::PlanUpdates) => {
+                        cluster.submit_graph(*graph, "").await?
+                    }
+                    (result, _) => result?,
+                })
             }
             StatementResult::Query(query) => Outcome::Query(query),
             StatementResult::Jobs(statement) => {

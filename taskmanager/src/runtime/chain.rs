@@ -50,6 +50,8 @@ pub struct Chain {
     running: Running,
     /// How many operators have seen the end of the data.
     ended: usize,
+    /// That of the job graph.
+    pub query_time_ms: Option<i64>,
 }
 
 /// Whose code is being called. An error or a panic leaves it at the innermost call.
@@ -151,10 +153,12 @@ impl Chain {
             outputs,
             running: Running::Runtime,
             ended: 0,
+            query_time_ms: None,
         }
     }
 
     fn head(&mut self, now_ms: i64) -> Downstream<'_> {
+        weir_operators::set_query_time(self.query_time_ms);
         Downstream {
             rest: &mut self.operators,
             outputs: &mut self.outputs,

@@ -56,6 +56,24 @@ fn a_tumbling_window_with_many_keys() {
 
 #[test]
 #[ignore = "long: make test-full"]
+fn the_held_output_of_a_batch_job() {
+    for query in [
+        "SELECT id, MAX(pad) AS pad FROM t GROUP BY id",
+        "SELECT a.id, a.pad FROM t a LEFT JOIN (SELECT id FROM t WHERE id < 9) b ON a.id = b.id",
+        "SELECT id, pad FROM (
+           SELECT *, ROW_NUMBER() OVER (PARTITION BY id / 2 ORDER BY pad) AS n FROM t) WHERE n <= 2",
+    ] {
+        let summary = format!(
+            "SET 'execution.runtime-mode' = 'batch';
+             SELECT SUM(id) AS s, MIN(CHAR_LENGTH(pad)) AS p FROM ({query})"
+        );
+        let expected = format!(r#"{{"s":{},"p":400}}"#, sum_up_to(WIDE_ROWS));
+        check_rows(WIDE_ROWS, &summary, &[expected]);
+    }
+}
+
+#[test]
+#[ignore = "long: make test-full"]
 fn hopping_windows_with_many_keys_of_several_lengths() {
     // A key has the rows 2k - 1 and 2k, one in each slice, and is in three windows.
     let query = "SELECT SUM(DISTINCT id) AS id, MAX(pad) AS pad

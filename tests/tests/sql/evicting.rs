@@ -30,6 +30,6 @@ macro_rules! groups {
 }
 
 groups! {
-    aggregates batch_over changelog_modes changelog_normalize deduplication interval_joins joins
+    aggregates batch batch_over changelog_modes changelog_normalize deduplication interval_joins joins
     late_rows match_recognize matches_lost multi_joins over ranks set_operations temporal_joins windows
 }

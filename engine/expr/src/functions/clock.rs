@@ -1,4 +1,5 @@
-//! The time now: read once a call, so that the rows of a batch agree. In streaming each batch reads it anew. And event time: how far it has come.
+//! The time now: read once a call, so that the rows of a batch agree. In streaming each batch reads it anew, and a batch job has
+//! one time. And event time: how far it has come.
 
 use std::cell::Cell;
 
@@ -21,6 +22,12 @@ const ZONE: &[Param] = &[Param::Text];
 thread_local! {
     static WATERMARK_MS: Cell<Option<i64>> = const { Cell::new(None) };
     static NOW_MS: Cell<Option<i64>> = const { Cell::new(None) };
+    static QUERY_TIME_MS: Cell<Option<i64>> = const { Cell::new(None) };
+}
+
+/// Says what CURRENT_TIMESTAMP and its relatives give on this thread. `None`: the time of each call.
+pub fn set_query_time(time_ms: Option<i64>) {
+    QUERY_TIME_MS.set(time_ms);
 }
 
 /// Stops the time that functions such as PROCTIME see on this thread. `None` returns to the system's clock.
@@ -51,16 +58,13 @@ pub(super) fn functions() -> Vec<Function> {
         }),
         current_watermark,
     );
-    let now = |name, logical_type| {
-        Function::new(name, ZONE, logical_type, current)
-            .optional(1)
-            .reading_clock()
-            .never_null()
-    };
+    let clock = |function: Function| function.optional(1).reading_clock().never_null();
+    let now = |name, logical_type| clock(Function::new(name, ZONE, logical_type, of_query));
+    let row = |name| clock(Function::new(name, ZONE, T::TimestampLtz(3), of_row));
     vec![
         now("CURRENT_TIMESTAMP", T::TimestampLtz(3)).alias("NOW"),
-        now("CURRENT_ROW_TIMESTAMP", T::TimestampLtz(3)),
-        now("PROCTIME", T::TimestampLtz(3)),
+        row("CURRENT_ROW_TIMESTAMP"),
+        row("PROCTIME"),
         now("LOCALTIMESTAMP", T::Timestamp(3)),
         now("CURRENT_DATE", T::Date),
         now("LOCALTIME", T::Time(0)).alias("CURRENT_TIME"),
@@ -75,8 +79,16 @@ fn current_watermark(call: &Call) -> Result<ArrayRef> {
     from_points(call.rows, &target, |_| point)
 }
 
-fn current(call: &Call) -> Result<ArrayRef> {
-    let now = Point::from_units(now_ms(), 1000);
+fn of_query(call: &Call) -> Result<ArrayRef> {
+    current(call, QUERY_TIME_MS.get().unwrap_or_else(now_ms))
+}
+
+fn of_row(call: &Call) -> Result<ArrayRef> {
+    current(call, now_ms())
+}
+
+fn current(call: &Call, now_ms: i64) -> Result<ArrayRef> {
+    let now = Point::from_units(now_ms, 1000);
     let field = arrow::datatypes::Field::new("", call.returns.clone(), false);
     let target = LogicalType::from_field(&field).unwrap_or(T::TimestampLtz(3));
     let zone = match call.len() {

@@ -41,7 +41,7 @@ use std::sync::{Arc, LazyLock};
 use datafusion_expr::ScalarUDF;
 
 pub(crate) use arithmetic::is_native;
-pub use clock::{set_processing_time, set_watermark};
+pub use clock::{set_processing_time, set_query_time, set_watermark};
 pub use function::Function;
 pub(crate) use params::Argument;
 pub(crate) use random::Sequence;

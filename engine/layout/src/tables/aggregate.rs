@@ -209,7 +209,7 @@ pub fn running_calls(spec: &v1::OverAggregate) -> Vec<v1::AggregateCall> {
     as_aggregates(&spec.calls)
 }
 
-/// Ranks are counts: rows that sort the same share the count of the last of them, in Flink, too.
+/// Ranks follow from the number of rows so far.
 fn as_aggregates(calls: &[v1::OverCall]) -> Vec<v1::AggregateCall> {
     let calls = calls.iter().map(|over| {
         let mut call = over.call.clone().unwrap_or_default();

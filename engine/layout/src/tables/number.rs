@@ -33,6 +33,8 @@ pub const TIMERS: StateTable = StateTable(10);
 pub const SESSIONS: StateTable = StateTable(11);
 /// The cleanup times of a RANGE frame.
 pub const CLEANUP: StateTable = StateTable(11);
+/// The rows of each partition that a dense rank does not count.
+pub const TIES: StateTable = StateTable(11);
 /// The timers with which MATCH_RECOGNIZE holds back the watermark.
 pub const HOLDS: StateTable = StateTable(11);
 /// An index of the rows that a Top-N does not cache.

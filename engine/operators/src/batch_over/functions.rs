@@ -70,7 +70,7 @@ impl Functions {
         let mut sorted = Sorted {
             rows: rows.clone(),
             frames: layout.frames(&self.window, rows)?,
-            peers: Vec::new(),
+            positions: Vec::new(),
             partitions: partitions.map(|rows| rows.clone().collect()).collect(),
         };
         let mut columns = Vec::with_capacity(self.functions.len());

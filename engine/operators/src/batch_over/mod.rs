@@ -125,15 +125,6 @@ impl KeyedOperator for BatchOver {
         let rows = self.waiting.take_group(group, &mut context.state)?;
         self.emit(rows, context)
     }
-
-    /// An upstream ORDER BY emits its rows only now.
-    fn end_of_data(&mut self, context: &mut Context<'_>) -> Result<()> {
-        self.finish(context)?;
-        while self.has_more() {
-            self.emit_more(context)?;
-        }
-        Ok(())
-    }
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use arrow::buffer::ScalarBuffer;
 use arrow::compute::take_record_batch;
 use arrow::datatypes::SchemaRef;
 use weir_dataflow::key::EncodedKeys;
-use weir_dataflow::{Batch, Error, OpenContext, OperatorStates, Result, RowKind};
+use weir_dataflow::{Batch, Error, OpenContext, OperatorStates, Result, RowKind, StateTable};
 use weir_layout::tables::{self, Declare, Rows, number};
 use weir_proto::v1;
 
@@ -18,7 +18,8 @@ use crate::input::check_kinds;
 use crate::late::LateRows;
 use crate::progress::Progress;
 use crate::state::{
-    BatchKeys, Context, KeyedOperator, RowId, RowTable, State, Table, TimerSource, Timers, rows_of,
+    BatchKeys, Context, KeyedOperator, Pass, RowId, RowTable, State, Table, TimerSource, Timers,
+    rows_of,
 };
 use emitted::Emitted;
 
@@ -100,6 +101,23 @@ impl KeyedOperator for Deduplicate {
         Ok(())
     }
 
+    fn held_tables(&self) -> Vec<StateTable> {
+        if self.spec.holds_output {
+            vec![self.rows.number()]
+        } else {
+            Vec::new()
+        }
+    }
+
+    fn held_rows(&mut self, pass: &mut Pass, state: &mut State<'_>) -> Result<Option<Batch>> {
+        let Some(slots) = self.rows.next_slots(pass, state)? else {
+            return Ok(None);
+        };
+        let ids = Vec::from_iter(slots.iter().filter_map(|slot| self.rows.value(*slot)));
+        let rows = rows_of(&self.output, self.rows.columns(&ids)?, ids.len())?;
+        Ok(Some(Batch::inserts(rows)))
+    }
+
     fn process(&mut self, _: usize, batch: Batch, context: &mut Context<'_>) -> Result<()> {
         check_kinds(&batch, false, "a deduplication")?;
         self.rows
@@ -115,7 +133,7 @@ impl KeyedOperator for Deduplicate {
             return Ok(());
         }
         let new = take_record_batch(batch.data(), &winners)?;
-        if self.emitted.is_none() {
+        if self.emitted.is_none() && !self.spec.holds_output {
             context.out.emit(self.changes(&new, winners.values())?)?;
         }
         let mut encoded = EncodedKeys::default();

@@ -10,7 +10,7 @@ use arrow::compute::interleave;
 use arrow::datatypes::{Schema, SchemaRef};
 use weir_dataflow::agg::{CallPlan, LAST_ROW};
 use weir_dataflow::key::KeyEncoder;
-use weir_dataflow::{Batch, Error, OpenContext, OperatorStates, Result};
+use weir_dataflow::{Batch, Error, OpenContext, OperatorStates, Result, StateTable};
 use weir_layout::tables::{self, Declare, Groups};
 use weir_proto::v1;
 use weir_proto::v1::window_aggregate::Phase;
@@ -18,7 +18,7 @@ use weir_proto::v1::window_aggregate::Phase;
 use crate::accumulator::{AggregatePlan, Collection, results};
 use crate::input::{check_kinds, indexes};
 use crate::state::{
-    AggregateTable, BatchKeys, Context, Keyed, KeyedOperator, State, Table, rows_of,
+    AggregateTable, BatchKeys, Context, Keyed, KeyedOperator, Pass, State, Table, rows_of,
 };
 use crate::unique_keys::UniqueKeys;
 use changelog::{Emission, Touched};
@@ -127,6 +127,24 @@ impl<const EVERY_CHANGE: bool> KeyedOperator for GroupAggregate<EVERY_CHANGE> {
         }
     }
 
+    fn held_tables(&self) -> Vec<StateTable> {
+        if self.spec.holds_output {
+            self.store.numbers()
+        } else {
+            Vec::new()
+        }
+    }
+
+    fn held_rows(&mut self, pass: &mut Pass, state: &mut State<'_>) -> Result<Option<Batch>> {
+        let Some(slots) = self.store.next_slots(pass, state)? else {
+            return Ok(None);
+        };
+        let mut columns = self.store.decode_keys(&self.encoder, &slots)?;
+        columns.extend(self.results(&slots)?);
+        let rows = rows_of(&self.output, columns, slots.len())?;
+        Ok(Some(Batch::inserts(rows)))
+    }
+
     fn process(&mut self, _: usize, mut batch: Batch, context: &mut Context<'_>) -> Result<()> {
         check_kinds(&batch, self.spec.input_retracts, "an aggregation")?;
         if self.unique_keys.is_some() {
@@ -149,6 +167,14 @@ impl<const EVERY_CHANGE: bool> KeyedOperator for GroupAggregate<EVERY_CHANGE> {
             self.store.resolve(&mut self.keys, &mut context.state)?;
         }
         self.store.group(&mut self.keys);
+        if self.spec.holds_output {
+            let (slots, state) = (&self.keys.slots, &mut context.state);
+            self.store.count(batch.data(), None, slots, state)?;
+            for slot in &self.keys.distinct {
+                self.store.set_alive(*slot, true);
+            }
+            return Ok(());
+        }
         let changes = match EVERY_CHANGE {
             true => self.count_each(batch.data(), &mut context.state)?,
             false => self.count(&batch, &mut context.state)?,

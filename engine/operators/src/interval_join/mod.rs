@@ -126,7 +126,7 @@ impl KeyedOperator for IntervalJoin {
     }
 
     fn watermark(&mut self, watermark_ms: i64, context: &mut Context<'_>) -> Result<i64> {
-        if self.joiner.rule.time_columns.is_none() {
+        if self.joiner.rule.time_columns.is_none() && watermark_ms < i64::MAX {
             return Ok(watermark_ms);
         }
         self.progress.advance(watermark_ms);

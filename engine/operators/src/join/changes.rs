@@ -14,7 +14,11 @@ use super::probe::{Chunk, Pairs};
 use crate::state::{JoinTable, NONE};
 
 /// The rule of a regular join. Only an inner join can have more than two inputs.
-pub struct Regular(pub JoinKind);
+pub struct Regular {
+    pub kind: JoinKind,
+    /// A row that may still get a partner is not emitted alone.
+    pub holds_unmatched: bool,
+}
 
 fn sign(comes: bool) -> RowKind {
     match comes {
@@ -88,11 +92,11 @@ impl Regular {
     ) {
         let (own, kind) = (chunk.input, chunk.batch.kind(row));
         let comes = !kind.is_retraction();
-        if self.0 == JoinKind::Inner {
+        if self.kind == JoinKind::Inner {
             return put(kind, row as u32);
         }
-        let turns = tracks_matches(self.0, 1 - own) && is_turn(comes);
-        match self.0 {
+        let turns = tracks_matches(self.kind, 1 - own) && is_turn(comes) && !self.holds_unmatched;
+        match self.kind {
             JoinKind::Semi if turns => put(kind, NONE),
             JoinKind::Anti if turns => put(sign(!comes), NONE),
             JoinKind::Semi | JoinKind::Anti => {}
@@ -100,7 +104,7 @@ impl Regular {
                 if turns && comes {
                     put(RowKind::Delete, NONE);
                 }
-                put(kind_of_pair(self.0, own, kind), row as u32);
+                put(kind_of_pair(self.kind, own, kind), row as u32);
                 if turns && !comes {
                     put(RowKind::Insert, NONE);
                 }
@@ -111,8 +115,11 @@ impl Regular {
     /// Adds the change that depends on whether a row has any partner.
     #[inline]
     fn finish(&self, chunk: &Chunk, row: usize, changes: &mut Changes) {
+        if self.holds_unmatched && chunk.slots[row] != NONE {
+            return;
+        }
         let (kind, is_alone) = (chunk.batch.kind(row), chunk.matches[row] == 0);
-        let kind = match (self.0, chunk.input) {
+        let kind = match (self.kind, chunk.input) {
             (JoinKind::Semi, 0) if !is_alone => kind,
             (JoinKind::Anti, 0) if is_alone => kind,
             (join, input) if is_alone && preserves(join, input) => sign(!kind.is_retraction()),

@@ -12,12 +12,13 @@ pub(crate) mod output;
 mod primary_key;
 pub(crate) mod probe;
 
-use weir_dataflow::{Batch, Error, OpenContext, Result};
+use arrow::array::new_null_array;
+use weir_dataflow::{Batch, Error, OpenContext, Result, StateTable};
 use weir_layout::tables::{self, Declare, JoinSide};
 use weir_proto::v1;
 use weir_proto::v1::JoinKind;
 
-use crate::state::{Context, KeyedOperator, Table, Ttl};
+use crate::state::{Context, KeyedOperator, Pass, State, Table, Ttl, rows_of};
 use changes::Regular;
 use joiner::{Input, Joiner};
 
@@ -54,7 +55,11 @@ impl KeyedOperator for Join {
     fn new(spec: &v1::Join, sides: Self::Tables, context: &OpenContext) -> Result<Self> {
         let inputs = inputs(spec, context.clock.now_ms());
         let condition = (&spec.null_safe[..], spec.condition.as_ref());
-        let joiner = Joiner::new(Regular(spec.kind()), &sides, &inputs, condition, context)?;
+        let rule = Regular {
+            kind: spec.kind(),
+            holds_unmatched: spec.holds_output,
+        };
+        let joiner = Joiner::new(rule, &sides, &inputs, condition, context)?;
         let preserved = usize::from(spec.kind() == JoinKind::Right);
         Ok(Self(
             joiner.storing_nulls(spec.stores_null_keys.then_some(preserved)),
@@ -63,6 +68,32 @@ impl KeyedOperator for Join {
 
     fn tables(&mut self) -> Vec<&mut dyn Table> {
         vec![&mut self.0.store]
+    }
+
+    fn held_tables(&self) -> Vec<StateTable> {
+        if self.0.rule.holds_unmatched {
+            self.0.store.numbers()
+        } else {
+            Vec::new()
+        }
+    }
+
+    fn held_rows(&mut self, pass: &mut Pass, state: &mut State<'_>) -> Result<Option<Batch>> {
+        let Joiner { store, output, .. } = &self.0;
+        let Some((input, rows)) = store.next_unmatched(pass, state)? else {
+            return Ok(None);
+        };
+        let rows = Vec::from_iter(rows.iter());
+        let own = store.sides[input].encoder.decode(&rows)?;
+        let (left, right) = output
+            .fields()
+            .split_at(store.sides[0].encoder.types().len());
+        let padding = [right, left][input].iter();
+        let padding = padding.map(|field| new_null_array(field.data_type(), rows.len()));
+        let mut sides = [own, padding.collect()];
+        sides.rotate_left(input);
+        let rows = rows_of(output, sides.concat(), rows.len())?;
+        Ok(Some(Batch::inserts(rows)))
     }
 
     fn process(&mut self, input: usize, batch: Batch, context: &mut Context<'_>) -> Result<()> {

@@ -203,6 +203,9 @@ impl KeyedOperator for MatchRecognize {
                 let times = millis(rows.column(self.time_column))?;
                 self.take_rows(&rows, times.values(), context)?;
             }
+        }
+        // In processing time, only the end of the input precedes the clock.
+        if self.pending.is_some() || watermark_ms == i64::MAX {
             self.expire(watermark_ms, context)?;
         }
         match self.holds_watermark && watermark_ms != i64::MAX {

@@ -38,7 +38,11 @@ impl KeyedOperator for MultiJoin {
             retracts: input.retracts,
             forwards_unknown: input.forwards_unknown,
         });
-        let (rule, inputs) = (Regular(v1::JoinKind::Inner), inputs.collect::<Vec<_>>());
+        let inputs = inputs.collect::<Vec<_>>();
+        let rule = Regular {
+            kind: v1::JoinKind::Inner,
+            holds_unmatched: false,
+        };
         let condition = (&spec.null_safe[..], spec.condition.as_ref());
         Joiner::new(rule, &sides, &inputs, condition, context).map(Self)
     }

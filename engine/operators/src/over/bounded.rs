@@ -37,8 +37,6 @@ pub struct Bounded {
     calls: FrameCalls,
     rows_frame: bool,
     preceding: i64,
-    /// Rows of one time see each other.
-    has_peers: bool,
     /// Flink gives LAG an unbounded frame, which drops every late row.
     takes_late_rows: bool,
     /// See [`tables::stored_rows_filter`].
@@ -78,7 +76,6 @@ impl Bounded {
             encoder: KeyEncoder::new(input, &all)?,
             calls,
             rows_frame: spec.rows,
-            has_peers: !spec.processing_time,
             preceding,
             takes_late_rows,
             filter,
@@ -235,7 +232,7 @@ impl Bounded {
         }
         let (mut bytes, mut places, mut times) = (Vec::new(), Vec::new(), Vec::new());
         let mut frames = vec![(0, 0); keys.slots.len()];
-        let mut peers = frames.clone();
+        let mut positions = frames.clone();
         for (slot, rows_of) in keys.distinct.iter().zip(&partitions) {
             let (start, past) = (places.len(), self.past.list(*slot));
             // The places are in the new rows, followed by the past ones.
@@ -251,12 +248,8 @@ impl Bounded {
             places.extend(rows_of);
             times.extend(rows_of.iter().map(|row| rows.times[*row as usize]));
             self.frames(start, first_new, &times, rows_of, &mut frames);
-            let mut last = places.len() as u32;
-            for (index, row) in rows_of.iter().enumerate().rev() {
-                let own = first_new + index;
-                let same = self.has_peers && times.get(own + 1) == Some(&times[own]);
-                last = if same { last } else { own as u32 };
-                peers[*row as usize] = (start as u32, last);
+            for (own, row) in (first_new..).zip(rows_of) {
+                positions[*row as usize] = (start as u32, own as u32);
             }
         }
         let past = rows_of(&self.schema, self.encoder.decode(&bytes)?, bytes.len())?;
@@ -264,7 +257,7 @@ impl Bounded {
         Ok(Sorted {
             rows: take_rows(&all, places)?,
             frames,
-            peers,
+            positions,
             partitions,
         })
     }

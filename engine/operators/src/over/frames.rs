@@ -43,7 +43,7 @@ enum Found {
     Last(Picked),
     /// MIN or MAX of a sliding frame: the value that has this order relative to the others.
     Extreme(Picked, Ordering),
-    /// LAG: so many rows in front of the last row of the same time, as Flink has it. Only rows that pass the filter count.
+    /// LAG: so many rows in front of the current one. Only rows that pass the filter count.
     Lag {
         value: usize,
         filter: Option<usize>,
@@ -63,8 +63,8 @@ pub(crate) struct Sorted {
     pub rows: RecordBatch,
     /// For each new row: the start and the exclusive end of its frame. Neither decreases within a partition.
     pub frames: Vec<(u32, u32)>,
-    /// For each new row: the first row of its partition, and the last one that sorts the same.
-    pub peers: Vec<(u32, u32)>,
+    /// For each new row: the first row of its partition, and its own place.
+    pub positions: Vec<(u32, u32)>,
     /// For each partition: the new rows in their order.
     pub partitions: Vec<Vec<u32>>,
 }
@@ -300,8 +300,8 @@ impl Sorted {
         let steps = Steps::new(&self.rows, filter);
         let offset = -i64::try_from(offset).unwrap_or(i64::MAX);
         let target =
-            |(start, last): &(u32, u32)| steps.from(*last, offset).filter(|row| row >= start);
-        let rows: UInt32Array = self.peers.iter().map(target).collect();
+            |(start, own): &(u32, u32)| steps.from(*own, offset).filter(|row| row >= start);
+        let rows: UInt32Array = self.positions.iter().map(target).collect();
         let lagged = take(self.rows.column(value), &rows, None)?;
         let Some(default) = default else {
             return Ok(lagged);

@@ -9,6 +9,7 @@
 mod bounded;
 mod cleanup;
 mod frames;
+mod peers;
 mod running;
 mod steps;
 
@@ -29,6 +30,7 @@ use crate::state::{
 use crate::window::millis;
 use bounded::Bounded;
 pub(crate) use frames::{Evaluation, FrameCalls, Sorted, take_rows};
+pub(crate) use peers::{Peers, Shared};
 use running::Running;
 pub(crate) use steps::Steps;
 
@@ -125,7 +127,7 @@ impl KeyedOperator for Over {
 
     fn tables(&mut self) -> Vec<&mut dyn Table> {
         let mut tables: Vec<&mut dyn Table> = match &mut self.frames {
-            Frames::Running(running) => vec![&mut running.store],
+            Frames::Running(running) => running.tables(),
             Frames::Bounded(bounded) => bounded.tables(),
         };
         tables.extend(self.pending.as_mut().map(|it| &mut it.table as _));

@@ -2,23 +2,47 @@
 
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, UInt32Array};
-use arrow::compute::take_arrays;
-use arrow::datatypes::DataType;
+use arrow::array::{ArrayRef, AsArray, Int64Array};
+use arrow::datatypes::{DataType, Int64Type};
 use weir_dataflow::{OpenContext, Result};
 use weir_layout::tables::Groups;
+use weir_layout::tables::number::TIES;
 use weir_proto::v1;
 
+use super::{Peers, Rows, Shared};
 use crate::accumulator::{AggregatePlan, results};
-use crate::state::{AggregateTable, BatchKeys, State};
-
-use super::Rows;
+use crate::codec::{Reader, put_signed};
+use crate::state::{AggregateTable, BatchKeys, State, Table, Value, ValueTable};
 
 /// Unbounded frames.
 pub struct Running {
-    pub store: AggregateTable,
-    /// Rows of one time have the result of the last of them.
-    shares_results: bool,
+    store: AggregateTable,
+    /// `Some` if rows of one time have the same results.
+    shared: Option<Vec<Shared>>,
+    /// If there is a dense rank: the number of that call, and the ties of each partition.
+    ties: Option<(usize, ValueTable<Ties>)>,
+}
+
+/// The number of rows that had the time of the row before them.
+#[derive(Default)]
+struct Ties(i64);
+
+impl Value for Ties {
+    fn is_empty(&self) -> bool {
+        self.0 == 0
+    }
+
+    fn memory(&self) -> usize {
+        0
+    }
+
+    fn encode(&self, out: &mut Vec<u8>) {
+        put_signed(self.0, out);
+    }
+
+    fn decode(reader: &mut Reader<'_>) -> Result<Self> {
+        reader.signed().map(Self)
+    }
 }
 
 impl Running {
@@ -30,10 +54,20 @@ impl Running {
         context: &OpenContext,
     ) -> Result<Self> {
         let plan = AggregatePlan::new(groups.aggregates, outputs)?;
+        let shared = (!spec.rows && !spec.processing_time).then(|| Shared::of(&spec.calls));
+        let mut calls = shared.iter().flatten();
+        let dense = calls.position(|call| *call == Shared::DenseRank);
         Ok(Self {
             store: AggregateTable::new(Arc::new(plan), context)?.with_ttl(spec.state_ttl_ms),
-            shares_results: !spec.rows && !spec.processing_time,
+            shared,
+            ties: dense.map(|call| (call, ValueTable::new(TIES, context))),
         })
+    }
+
+    pub fn tables(&mut self) -> Vec<&mut dyn Table> {
+        let mut tables: Vec<&mut dyn Table> = vec![&mut self.store];
+        tables.extend(self.ties.as_mut().map(|(_, ties)| ties as _));
+        tables
     }
 
     /// The calls' results for rows in the order of time.
@@ -46,26 +80,39 @@ impl Running {
         self.store.resolve(keys, state)?;
         let partials = self.store.scan(rows.arguments, &keys.slots, state)?;
         let own = results(self.store.plan(), &partials)?;
-        if !self.shares_results {
+        let Some(shared) = &self.shared else {
             return Ok(own);
-        }
+        };
         self.store.group(keys);
-        let last = last_peers(&keys.groups, rows.times);
-        Ok(take_arrays(&own, &last, None)?)
+        let peers = Peers::new(&keys.groups, |a, b| rows.times[a] == rows.times[b]);
+        let mut ties = Vec::new();
+        if let Some((call, table)) = &mut self.ties {
+            table.resolve(keys, state)?;
+            let counts = own[*call].as_primitive::<Int64Type>();
+            ties = count_ties(table, &keys.slots, &peers, counts);
+        }
+        peers.results(shared, &own, ties)
     }
 }
 
-/// For each row the last row of its partition and time.
-fn last_peers(slots: &[u32], times: &[i64]) -> UInt32Array {
-    let partitions = slots.iter().max().map_or(0, |slot| *slot as usize + 1);
-    let mut seen: Vec<(i64, u32)> = vec![(0, u32::MAX); partitions];
-    let mut last = vec![0; slots.len()];
-    for row in (0..slots.len()).rev() {
-        let seen = &mut seen[slots[row] as usize];
-        if seen.1 == u32::MAX || seen.0 != times[row] {
-            *seen = (times[row], row as u32);
+/// The ties of each row's partition up to that row. `counts` has the rows up to there.
+fn count_ties(
+    table: &mut ValueTable<Ties>,
+    slots: &[u32],
+    peers: &Peers,
+    counts: &Int64Array,
+) -> Vec<i64> {
+    let count = |(row, slot): (usize, &u32)| {
+        let before = table.get(*slot).0;
+        let ties = match counts.value(row) {
+            // The partition is new, or has expired.
+            1 => 0,
+            _ => before + i64::from(peers.is_tie(row)),
+        };
+        if ties != before {
+            table.update(*slot, |stored| stored.0 = ties);
         }
-        last[row] = seen.1;
-    }
-    last.into()
+        ties
+    };
+    slots.iter().enumerate().map(count).collect()
 }

@@ -6,7 +6,8 @@ use weir_proto::v1::operator::Kind;
 
 use super::*;
 use crate::testing::{
-    Fixture, after_restore, assert_frozen, integers, rows_in, rows_until, side_by_side, time,
+    Fixture, after_restore, assert_frozen, integers, rows_in, rows_until, side_by_side, sorted,
+    time,
 };
 use crate::testing::{over_spec as spec, timed_input as input, timed_rows as rows};
 
@@ -91,12 +92,31 @@ fn rows_of_one_time_see_each_other() {
     );
     assert_eq!(
         run(&spec(false, None, &["RANK", "DENSE_RANK"])),
-        ["1 1", "3 3", "3 3", "4 4"]
+        ["1 1", "2 2", "2 2", "4 3"]
     );
     assert_eq!(
         run(&spec(true, Some(2), &["LAG 2 BY 2", "MAX 2"])),
-        ["null 1", "1 2", "1 3", "2 4"]
+        ["null 1", "null 2", "1 3", "2 4"]
     );
+}
+
+#[test]
+fn ranks_continue_after_evictions_and_restores() {
+    for memory_bytes in [usize::MAX, 1] {
+        let fixture = fixture(&spec(false, None, &["RANK", "DENSE_RANK", "COUNT"]));
+        let mut cluster = fixture.with_memory(memory_bytes).cluster(&[0], 1);
+        for step in 0..4 {
+            cluster.push(&rows(&[(1, step, 0), (2, step, 0), (1, step, 0)]));
+            cluster.watermark(step);
+            let once = format!("{0} {0} {0}", step + 1);
+            let twice = format!("{} {} {}", 2 * step + 1, step + 1, 2 * step + 2);
+            assert_eq!(
+                results(sorted(cluster.rows())),
+                [twice.clone(), twice, once]
+            );
+            cluster.restart(1 + step as u32);
+        }
+    }
 }
 
 #[test]

@@ -225,6 +225,14 @@ impl Operator for PythonAggregate {
         self.inner.watermark(watermark_ms, context)
     }
 
+    fn has_more(&self) -> bool {
+        self.inner.has_more()
+    }
+
+    fn emit_more(&mut self, context: &mut Context<'_>) -> Result<()> {
+        self.inner.emit_more(context)
+    }
+
     fn tick(&mut self, context: &mut Context<'_>) -> Result<()> {
         let now_ms = if self.batches.is_empty() {
             context.now_ms

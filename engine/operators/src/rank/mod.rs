@@ -12,12 +12,14 @@ use arrow::array::{AsArray, Int64Array, RecordBatch, UInt32Array};
 use arrow::compute::{cast, take_record_batch};
 use arrow::datatypes::{DataType, Int64Type, Schema, SchemaRef};
 use weir_dataflow::key::EncodedKeys;
-use weir_dataflow::{Batch, Error, OpenContext, Result};
+use weir_dataflow::{Batch, Error, OpenContext, Result, RowKind, StateTable};
 use weir_layout::tables::{self, Declare, Rows};
 use weir_proto::v1;
 
 use crate::input::{check_kinds, schemas};
-use crate::state::{BatchKeys, Context, KeyedOperator, RowId, RowTable, State, Table, rows_of};
+use crate::state::{
+    BatchKeys, Context, KeyedOperator, Pass, RowId, RowTable, State, Table, rows_of,
+};
 use emission::{Change, Emission};
 use order::SortOrder;
 
@@ -98,6 +100,25 @@ impl KeyedOperator for Rank {
 
     fn tables(&mut self) -> Vec<&mut dyn Table> {
         vec![&mut self.rows]
+    }
+
+    fn held_tables(&self) -> Vec<StateTable> {
+        if self.spec.holds_output {
+            vec![self.rows.number()]
+        } else {
+            Vec::new()
+        }
+    }
+
+    fn held_rows(&mut self, pass: &mut Pass, state: &mut State<'_>) -> Result<Option<Batch>> {
+        let Some(slots) = self.rows.next_slots(pass, state)? else {
+            return Ok(None);
+        };
+        let skipped = usize::try_from(self.spec.start - 1).unwrap_or(usize::MAX);
+        let lists = slots.iter().map(|slot| self.rows.list(*slot));
+        let shown = lists.flat_map(|list| list.iter().zip(1..).skip(skipped));
+        let inserts = shown.map(|(id, number)| (RowKind::Insert, *id, number));
+        self.output(&Vec::from_iter(inserts)).map(Some)
     }
 
     fn process(&mut self, _: usize, batch: Batch, context: &mut Context<'_>) -> Result<()> {
@@ -186,7 +207,9 @@ impl Rank {
             if end == 0 || last.is_some_and(|last| key >= self.rows.note(*last)) {
                 continue;
             }
-            self.touch(row, end);
+            if !self.spec.holds_output {
+                self.touch(row, end);
+            }
             entered.push((row, self.rows.add(slot, key, &[])));
             let length = self.rows.list(slot).len();
             if length > end {

@@ -165,7 +165,7 @@ impl KeyedOperator for SessionAggregate {
     }
 
     fn watermark(&mut self, watermark_ms: i64, context: &mut Context<'_>) -> Result<i64> {
-        if self.window.processing_time {
+        if self.window.processing_time && watermark_ms < i64::MAX {
             return Ok(watermark_ms);
         }
         self.progress.advance(watermark_ms);

@@ -43,7 +43,6 @@ pub struct Sort {
     external: Option<ExternalSort>,
     /// More rows up to this time may be due than were emitted.
     due_ms: Option<i64>,
-    has_ended: bool,
     late: LateRows,
 }
 
@@ -75,7 +74,6 @@ impl Sort {
         let mut emitted = 0;
         while let Some(key) = self.waiting.first(&mut context.state)?
             && key.0 <= until_ms
-            && (key < TAKEN_BACK || self.has_ended)
         {
             if key < TAKEN_BACK {
                 self.emitted_ms = key.0;
@@ -171,7 +169,6 @@ impl KeyedOperator for Sort {
             waiting: SparseBuffer::new(BufferTable::new(&waiting, context)?),
             external: None,
             due_ms: None,
-            has_ended: false,
             late: LateRows::new(&context.info),
         })
     }
@@ -211,11 +208,6 @@ impl KeyedOperator for Sort {
         }
         let due_ms = self.due_ms.take();
         due_ms.map_or(Ok(()), |until_ms| self.fire(until_ms, context))
-    }
-
-    fn end_of_data(&mut self, context: &mut Context<'_>) -> Result<()> {
-        self.has_ended = true;
-        self.fire(i64::MAX, context)
     }
 
     fn snapshot(&mut self, lists: &mut OperatorStates, _: &mut Context<'_>) -> Result<()> {

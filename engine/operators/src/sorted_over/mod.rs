@@ -15,7 +15,7 @@ use weir_proto::v1;
 
 use crate::accumulator::{Accumulators, AggregatePlan, results};
 use crate::input::{check_kinds, schemas};
-use crate::over::{Evaluation, FrameCalls, Sorted, result_types, take_rows};
+use crate::over::{Evaluation, FrameCalls, Peers, Shared, Sorted, result_types, take_rows};
 use crate::rank::order::SortOrder;
 use crate::state::{BatchKeys, Context, KeyedOperator, RowId, RowTable, Table, rows_of};
 
@@ -38,10 +38,10 @@ pub struct SortedOver {
 
 /// What the rows see of those in front of them.
 enum Frames {
-    /// All of them. With `shares_results` rows that sort the same have the result of the last of them.
+    /// All of them. With `shared`, rows that sort the same have the same results.
     FromStart {
         plan: Box<AggregatePlan>,
-        shares_results: bool,
+        shared: Option<Vec<Shared>>,
     },
     /// So many rows.
     Rows {
@@ -147,7 +147,7 @@ impl Sequences {
                 .clone()
                 .map(|(start, row)| (row.saturating_sub(preceding).max(start), row + 1))
                 .collect(),
-            peers: starts.collect(),
+            positions: starts.collect(),
             partitions,
         }
     }
@@ -171,7 +171,7 @@ impl Frames {
                 running_aggregates(calls, input)?,
                 outputs,
             )?),
-            shares_results: !spec.rows,
+            shared: (!spec.rows).then(|| Shared::of(calls)),
         })
     }
 }
@@ -212,36 +212,27 @@ impl SortedOver {
         let read = self.arguments.iter().map(|column| columns[*column].clone());
         let read = rows_of(&self.read, read.collect(), all.ids.len())?;
         let read = take_rows(&read, all.rows.clone())?;
-        let (plan, shares_results) = match &self.frames {
+        let (plan, shared) = match &self.frames {
             Frames::Rows { calls, preceding } => {
                 return calls.results(&all.sorted(&read, *preceding), &read);
             }
-            Frames::FromStart {
-                plan,
-                shares_results,
-            } => (plan, *shares_results),
+            Frames::FromStart { plan, shared } => (plan, shared),
         };
         let mut accumulators = Accumulators::new(plan)?;
         accumulators.grow(all.numbers.last().map_or(0, |last| *last as usize + 1));
         let prepared = accumulators.prepare(plan, &read, None, &all.numbers)?;
         let partials = accumulators.scan(plan, &read, &prepared, &all.numbers)?;
         let own = results(plan, &partials)?;
-        if !shares_results {
+        let Some(shared) = shared else {
             return Ok(own);
-        }
-        Ok(take_arrays(&own, &self.last_peers(all), None)?)
-    }
-
-    /// For each row the last one of its sequence that sorts the same.
-    fn last_peers(&self, all: &Sequences) -> UInt32Array {
+        };
         let note = |at: usize| self.rows.note(all.ids[all.rows[at] as usize]);
-        let mut last: Vec<u32> = (0..all.rows.len() as u32).collect();
-        for at in (1..all.rows.len()).rev() {
-            if all.numbers[at] == all.numbers[at - 1] && note(at) == note(at - 1) {
-                last[at - 1] = last[at];
-            }
+        let peers = Peers::new(&all.numbers, |a, b| note(a) == note(b));
+        let mut ties = vec![0; all.rows.len()];
+        for at in (1..ties.len()).filter(|at| all.numbers[*at] == all.numbers[at - 1]) {
+            ties[at] = ties[at - 1] + i64::from(peers.is_tie(at));
         }
-        last.into()
+        peers.results(shared, &own, ties)
     }
 
     /// What leads from the results that there were to those that there are.

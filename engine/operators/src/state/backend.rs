@@ -181,7 +181,7 @@ impl State<'_> {
         self.backend.seal().map(|()| false)
     }
 
-    fn finish_snapshot(&mut self, tables: &mut [&mut dyn Table]) -> Result<()> {
+    pub(super) fn finish_snapshot(&mut self, tables: &mut [&mut dyn Table]) -> Result<()> {
         while self.write_snapshot(tables, WRITE_CHUNK)? {}
         Ok(())
     }

@@ -22,6 +22,7 @@ mod buffer;
 mod dirty;
 mod expiry;
 mod filter;
+mod held;
 mod join;
 mod keys;
 mod operator;
@@ -39,6 +40,7 @@ pub use buffer::*;
 pub use dirty::DirtySet;
 pub use expiry::Ttl;
 pub use filter::KeyFilter;
+pub use held::Pass;
 pub use join::{Due, JoinTable, NONE, Pages, Side};
 pub use keys::BatchKeys;
 pub use operator::{Context, Keyed, KeyedOperator, TimerSource};
@@ -71,6 +73,11 @@ pub trait Table {
 
     /// Bytes in memory.
     fn memory(&self) -> usize;
+
+    /// Whether the cache has every entry. Only needed for a [`Pass`].
+    fn is_cached(&self) -> bool {
+        true
+    }
 
     /// Whether 32-bit slots or offsets are about to run out.
     fn is_full(&self) -> bool {

@@ -12,7 +12,7 @@ use weir_layout::tables::Declare;
 use weir_proto::v1::operator_state::Redistribution;
 
 use super::backend::{Cursor, Protocol, State, prefix_range};
-use super::{FROZEN_ENTRIES, Table, WRITE_CHUNK};
+use super::{FROZEN_ENTRIES, Pass, Table, WRITE_CHUNK};
 use crate::codec::{Reader, VERSION};
 
 /// What a [`KeyedOperator`] works with during a call.
@@ -79,6 +79,16 @@ pub trait KeyedOperator: Send + Sized + 'static {
         Ok(())
     }
 
+    /// The numbers of its tables if the operator holds its output until its input ends, and otherwise none.
+    fn held_tables(&self) -> Vec<StateTable> {
+        Vec::new()
+    }
+
+    /// The next part of the held output, or `None` at its end.
+    fn held_rows(&mut self, _: &mut Pass, _: &mut State<'_>) -> Result<Option<Batch>> {
+        Ok(None)
+    }
+
     fn process(&mut self, input: usize, batch: Batch, context: &mut Context<'_>) -> Result<()>;
 
     fn watermark(&mut self, watermark_ms: i64, _: &mut Context<'_>) -> Result<i64> {
@@ -133,6 +143,10 @@ pub struct Keyed<O: KeyedOperator> {
     has_ttl: bool,
     /// For [`EVENT_TIME_LIST`]. `None` while it is unknown, after a restore from a snapshot without that list.
     event_time_ms: Option<i64>,
+    /// If the operator holds its output: an empty one, which replaces it when that has been emitted.
+    emptied: Option<O>,
+    /// `Some` while the held output is being emitted.
+    pass: Option<Pass>,
 }
 
 impl<O: KeyedOperator> Keyed<O> {
@@ -149,6 +163,8 @@ impl<O: KeyedOperator> Keyed<O> {
             repeats_watermark: false,
             has_ttl: false,
             event_time_ms: None,
+            emptied: None,
+            pass: None,
         })
     }
 
@@ -185,10 +201,42 @@ impl<O: KeyedOperator> Keyed<O> {
         if let Some((operator, protocol, lease)) = &mut self.open {
             protocol.set_budget(lease.budget(), operator.has_more());
         }
+        let is_pinned = self.is_pinned();
         self.call(runtime, |operator, context| {
             let result = call(operator, context)?;
-            fit(operator, &mut context.state).map(|()| result)
+            if !is_pinned {
+                fit(operator, &mut context.state)?;
+            }
+            Ok(result)
         })
+    }
+
+    /// Whether the slots of the cache must stay as they are.
+    fn is_pinned(&self) -> bool {
+        self.pass.as_ref().is_some_and(Pass::is_cached)
+    }
+
+    /// Emits a part of the held output. After the last one it deletes the state, so that no later snapshot has these rows.
+    fn emit_held(&mut self, mut pass: Pass, runtime: &mut Runtime<'_>) -> Result<()> {
+        let mut emptied = self.emptied.take();
+        self.pass = self.call(runtime, |operator, context| {
+            let state = &mut context.state;
+            if let Some(rows) = operator.held_rows(&mut pass, state)? {
+                pass.adapt(&rows, state);
+                context.out.emit(rows)?;
+                return Ok(Some(pass));
+            }
+            state.write(StateWrites::default())?;
+            for table in operator.held_tables() {
+                clear(table, state)?;
+            }
+            if let Some(emptied) = emptied.take() {
+                *operator = emptied;
+            }
+            Ok(None)
+        })?;
+        self.emptied = emptied;
+        self.run(runtime, |_, _| Ok(()))
     }
 }
 
@@ -201,6 +249,10 @@ impl<O: KeyedOperator> Operator for Keyed<O> {
     fn open(&mut self, context: OpenContext, backend: &mut dyn KeyedState) -> Result<()> {
         let declaration = O::DECLARE(&self.spec, &context.input_schemas)?;
         let mut operator = O::new(&self.spec, declaration.tables, &context)?;
+        if !operator.held_tables().is_empty() {
+            let declaration = O::DECLARE(&self.spec, &context.input_schemas)?;
+            self.emptied = Some(O::new(&self.spec, declaration.tables, &context)?);
+        }
         self.inputs = context.input_schemas.len();
         self.event_time_ms = match event_time(context.restored.get(EVENT_TIME_LIST)) {
             // What a job reads after the end of an earlier job's input is not late.
@@ -254,6 +306,13 @@ impl<O: KeyedOperator> Operator for Keyed<O> {
 
     fn watermark(&mut self, watermark_ms: i64, runtime: &mut Runtime<'_>) -> Result<i64> {
         self.event_time_ms = self.event_time_ms.max(Some(watermark_ms));
+        // Held rows precede the final watermark, or a window would drop them.
+        if watermark_ms == i64::MAX && self.emptied.is_some() {
+            self.pass = Some(self.call(runtime, |operator, context| {
+                Pass::start(&mut operator.tables(), &mut context.state)
+            })?);
+            return Ok(watermark_ms);
+        }
         self.run(runtime, |operator, context| {
             operator.watermark(watermark_ms, context)
         })
@@ -270,12 +329,17 @@ impl<O: KeyedOperator> Operator for Keyed<O> {
     }
 
     fn has_more(&self) -> bool {
-        self.repeats_watermark || self.open.as_ref().is_some_and(|open| open.0.has_more())
+        self.repeats_watermark
+            || self.pass.is_some()
+            || self.open.as_ref().is_some_and(|open| open.0.has_more())
     }
 
     fn emit_more(&mut self, runtime: &mut Runtime<'_>) -> Result<()> {
         self.repeats_watermark = false;
-        self.run(runtime, O::emit_more)
+        match self.pass.take() {
+            Some(pass) => self.emit_held(pass, runtime),
+            None => self.run(runtime, O::emit_more),
+        }
     }
 
     fn tick(&mut self, runtime: &mut Runtime<'_>) -> Result<()> {
@@ -325,6 +389,10 @@ impl<O: KeyedOperator> Operator for Keyed<O> {
     }
 
     fn write_frozen(&mut self, runtime: &mut Runtime<'_>) -> Result<bool> {
+        // A pass finishes the snapshot when it starts.
+        if self.is_pinned() {
+            return Ok(false);
+        }
         self.call(runtime, |operator, context| {
             let mut tables = operator.tables();
             if context.state.write_snapshot(&mut tables, FROZEN_ENTRIES)? {

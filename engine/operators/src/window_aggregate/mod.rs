@@ -178,7 +178,8 @@ impl KeyedOperator for WindowAggregate {
     fn watermark(&mut self, watermark_ms: i64, context: &mut Context<'_>) -> Result<i64> {
         let local_ms = self.emitter.clock.watermark(watermark_ms);
         match (self.spec.phase(), self.time_from) {
-            (_, TimeFrom::Clock) => {}
+            // Only the end of the input closes a window before the clock does.
+            (_, TimeFrom::Clock) if watermark_ms < i64::MAX => {}
             (Phase::Local, _) => {
                 self.forwarded_ms = local_ms;
                 self.emit_partials(local_ms, context)?;
@@ -220,7 +221,6 @@ impl KeyedOperator for WindowAggregate {
         self.flush_local(context)
     }
 
-    /// As in Flink, processing-time windows that the clock has not closed are never emitted.
     fn end_of_data(&mut self, context: &mut Context<'_>) -> Result<()> {
         self.flush_local(context)
     }

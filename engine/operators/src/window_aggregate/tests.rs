@@ -250,6 +250,18 @@ fn windows_of_processing_time_follow_the_clock() {
 }
 
 #[test]
+fn the_end_of_the_input_closes_windows_of_processing_time() {
+    let mut window = window(v1::WindowKind::Hop, 2000, 1000);
+    window.processing_time = true;
+    let mut harness = open(&spec(window, &["COUNT"]));
+    harness.tick(1500).unwrap();
+    harness.push(0, rows(&[(1, 50_000, 5)])).unwrap();
+    harness.end().unwrap();
+    let expected = [result("1", 0, 2000), result("1", 1000, 3000)];
+    assert_eq!(harness.rows().unwrap(), expected);
+}
+
+#[test]
 fn a_clock_that_goes_back_makes_no_row_late() {
     let mut window = window(v1::WindowKind::Tumble, 1000, 0);
     window.processing_time = true;

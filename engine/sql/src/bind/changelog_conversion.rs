@@ -15,7 +15,7 @@ use crate::error::{Result, SqlError};
 use crate::rel::expr::{self, column};
 use crate::rel::inputs::input_ref;
 use crate::rel::sink::updating_node;
-use crate::rel::{ChangelogConversion, KINDS, Rel, RelOp, RelRef, expr_schema};
+use crate::rel::{ChangelogConversion, KINDS, Rel, RelOp, RelRef, expr_schema, final_rows};
 
 /// A call as it is written.
 pub(super) struct Conversion {
@@ -119,6 +119,7 @@ impl Conversion {
                     )
                     .at_location(self.code.span.start)
                 })?;
+                input = final_rows::if_batch(context.options, input);
                 self.check_from(&input, &columns[place].field.logical_type)?;
                 columns.remove(place);
                 if self.skips_unknown {

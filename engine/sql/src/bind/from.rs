@@ -211,7 +211,7 @@ impl Binder<'_> {
             time_column = input.columns.len();
             input = batch_time::with_event_time(self.context, input, described, NullTime::Dropped)?;
         }
-        let processing_time = check_time_column(name, &input, time_column)
+        let processing_time = check_time_column(self.context, name, &input, time_column)
             .map_err(|error| error.at_location(tvf.time_column.span.start))?;
         let mut partition = Vec::with_capacity(tvf.partition_by.len());
         for expr in &tvf.partition_by {
@@ -323,9 +323,18 @@ fn aliased(rel: RelRef, own: Option<&str>, alias: Option<&TableAlias>) -> Result
 ///
 /// # Errors
 /// If it is no time attribute, or a row that is taken back would not be found in its window.
-pub(super) fn check_time_column(function: &str, input: &Rel, index: usize) -> Result<bool> {
+pub(super) fn check_time_column(
+    context: &PlanContext<'_>,
+    function: &str,
+    input: &Rel,
+    index: usize,
+) -> Result<bool> {
     let column = &input.columns[index];
     match column.time {
+        Some(TimeAttribute::Proctime) if context.options.is_batch() => Err(SqlError::refusing(format!(
+            "{function} on processing time is not supported in batch mode"
+        ))
+        .hint("use a timestamp column of the table, or GROUP BY without a window")),
         Some(TimeAttribute::Proctime) if input.updating => Err(SqlError::unsupported(format!(
             "{function} on processing time over an updating input"
         ))),

@@ -76,8 +76,9 @@ pub(super) fn rewrite(
         let added = from.input.columns[window.time_column].clone();
         from.scope.columns.push(ScopeColumn::hidden(added));
     }
-    window.processing_time = check_time_column(&name_of(function), &from.input, window.time_column)
-        .map_err(|e| e.at(written))?;
+    window.processing_time =
+        check_time_column(context, &name_of(function), &from.input, window.time_column)
+            .map_err(|e| e.at(written))?;
     let others: Vec<&Expr> = group_by.iter().filter(|expr| *expr != written).collect();
     if kind == WindowKind::Session {
         window.partition = from.partition(context, &others)?;

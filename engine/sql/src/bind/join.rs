@@ -14,7 +14,7 @@ use crate::error::{Result, SqlError};
 use crate::rel::expr::{is_true, type_of};
 use crate::rel::inputs::{as_input_ref, collect_inputs, input_ref, replace_inputs};
 use crate::rel::join::{Key, Sides, build};
-use crate::rel::{JoinShape, Rel, RelOp, RelRef, WindowColumns, expr_schema};
+use crate::rel::{JoinShape, Rel, RelOp, RelRef, WindowColumns, expr_schema, final_rows};
 
 /// Joins two relations on conditions over left columns ++ right columns: window by window if they set the windows equal.
 /// `state_ttl_ms`: what the hint STATE_TTL says of each.
@@ -68,7 +68,11 @@ pub(super) fn join(
             }
         }
     };
-    if matches!(shape, JoinShape::Window { .. }) && !insert_only {
+    if !matches!(shape, JoinShape::Window { .. }) {
+        return build(kind, shape, left, right, sides);
+    }
+    let [left, right] = [left, right].map(|side| final_rows::if_batch(context.options, side));
+    if left.updating || right.updating {
         return Err(SqlError::unsupported(
             "a window join over an updating input",
         ));

@@ -23,7 +23,7 @@ use crate::parse::match_recognize::{QUERY, WITHIN};
 use crate::rel::expr::column;
 use crate::rel::inputs::as_input_ref;
 use crate::rel::{
-    Column, MatchRecognize, PatternVariable, Rel, RelOp, RelRef, SortKey, TimeAttribute,
+    Column, MatchRecognize, PatternVariable, Rel, RelOp, RelRef, SortKey, TimeAttribute, final_rows,
 };
 
 /// The parts of the syntax tree.
@@ -89,6 +89,7 @@ pub(super) fn plan(
     mut input: RelRef,
     mut scope: Scope,
 ) -> Result<RelRef> {
+    input = final_rows::if_batch(context.options, input);
     if input.updating {
         return Err(SqlError::new(
             "MATCH_RECOGNIZE doesn't support consuming update and delete changes; its input must \

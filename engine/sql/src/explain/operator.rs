@@ -115,7 +115,9 @@ pub(super) fn describe(plan: &PhysicalPlan, id: NodeId) -> String {
         // Lowering creates none of these.
         Kind::Hosted(_) | Kind::Conform(_) | Kind::SinkGate(_) => Attributes::default(),
     };
-    attributes.to_string()
+    attributes
+        .optional("emit", node.kind.holds_output().then_some("final"))
+        .to_string()
 }
 
 fn table(name: &str, connector: &str) -> Attributes {

@@ -8,7 +8,7 @@ use weir_proto::v1::operator::Kind;
 use weir_proto::v1::window_aggregate::Phase;
 
 use super::identity::meaning;
-use super::{Lowering, encode, exchange, time_zone, window_spec};
+use super::{Lowering, encode, exchange, holds_output, time_zone, window_spec};
 use crate::error::{Result, SqlError};
 use crate::rel::operator::{Node, NodeId};
 use crate::rel::{Aggregate, Column, Rel, RelRef, WindowProperty, WindowSource, keys, row_schema};
@@ -40,7 +40,9 @@ impl Lowering<'_> {
             ..Default::default()
         };
         match window {
-            WindowSource::Assign(window) => aggregate.window = Some(window_spec(window)),
+            WindowSource::Assign(window) => {
+                aggregate.window = Some(window_spec(self.context, window))
+            }
             WindowSource::Attached { start, end } => {
                 aggregate.window_start_column = Some(encode::index(*start));
                 aggregate.window_end_column = Some(encode::index(*end));
@@ -86,6 +88,7 @@ impl Lowering<'_> {
             row_key: row_key.map(|key| v1::RowKey {
                 columns: encode::indexes(&key),
             }),
+            holds_output: holds_output(rel),
         };
         let meaning = meaning::group_aggregate(keys, aggregates, &input.columns);
         // The keys of JSON_OBJECTAGG are checked against all rows of the group.
@@ -106,6 +109,7 @@ impl Lowering<'_> {
         {
             let mut local = aggregate.clone();
             local.phase = Phase::Local.into();
+            local.holds_output = false;
             let kind = Kind::GroupAggregate(local);
             inputs = self.local_phase(input, kind, &schema, &meaning, &inputs);
             aggregate.phase = Phase::Global.into();

@@ -50,7 +50,18 @@ pub(crate) fn format_version(nodes: &[Node]) -> u32 {
         Kind::Unnest(spec) => spec.condition.is_some(),
         _ => false,
     };
-    if nodes.iter().any(needs_version_4) {
+    let needs_version_5 = |node: &Node| match &node.kind {
+        Kind::WindowAssign(v1::WindowAssign { window, .. })
+        | Kind::WindowAggregate(v1::WindowAggregate { window, .. }) => {
+            window.is_some_and(|window| window.skips_null_times)
+        }
+        // Older task managers emit its rows after the final watermark.
+        Kind::Sort(spec) => spec.order.is_empty(),
+        kind => kind.holds_output(),
+    };
+    if nodes.iter().any(needs_version_5) {
+        5
+    } else if nodes.iter().any(needs_version_4) {
         4
     } else if nodes.iter().any(needs_version_3) || rel::operator::dead_letter_sink(nodes).is_some()
     {

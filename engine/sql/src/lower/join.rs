@@ -5,7 +5,7 @@ use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
 
 use super::identity::meaning;
-use super::{Lowering, encode, exchange, time_zone};
+use super::{Lowering, encode, exchange, holds_output, time_zone};
 use crate::error::Result;
 use crate::rel::operator::{Input, Node};
 use crate::rel::{Column, Join, JoinShape, Rel, Unnest, determinism, keys, python};
@@ -103,6 +103,7 @@ impl Lowering<'_> {
                     _ => false,
                 };
                 let spec = v1::Join {
+                    holds_output: holds_output(rel),
                     stores_null_keys,
                     stores_by_primary_key: (join.left.updating && !left_key.is_empty())
                         || (join.right.updating && !right_key.is_empty()),

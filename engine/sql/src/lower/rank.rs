@@ -4,7 +4,7 @@ use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
 
 use super::identity::meaning;
-use super::{Lowering, encode, exchange, time_zone};
+use super::{Lowering, encode, exchange, holds_output, time_zone};
 use crate::error::{Result, SqlError};
 use crate::rel::operator::Node;
 use crate::rel::rank::{self, RankKind};
@@ -31,6 +31,7 @@ impl Lowering<'_> {
                 keep_last,
                 emit_update_before: true,
                 state_ttl_ms: self.state_ttl_ms(),
+                holds_output: holds_output(rel),
             };
             let inputs = exchange(&inputs, 0, &partition);
             return Ok(self.keyed(rel, Kind::Deduplicate(spec), "Deduplicate", meaning, inputs));
@@ -75,6 +76,7 @@ impl Lowering<'_> {
                     emit_update_before: true,
                     state_ttl_ms: self.state_ttl_ms(),
                     ends_output: false,
+                    holds_output: holds_output(rel),
                 }),
                 "Rank",
             ),

@@ -6,7 +6,6 @@ use arrow::array::{AsArray, MapArray, new_null_array};
 use datafusion_common::ScalarValue;
 use datafusion_common::metadata::FieldMetadata;
 use datafusion_expr::Expr;
-use weir_dataflow::agg::PYTHON;
 use weir_dataflow::types::{LogicalField, LogicalType};
 use weir_proto::v1::JoinKind;
 
@@ -16,30 +15,21 @@ use crate::rel::expr::{coerce_built_in, column, literal_expr, scalar};
 use crate::rel::inputs::input_ref;
 use crate::rel::join::{self, Sides};
 use crate::rel::python::is_pandas;
-use crate::rel::walk::with_inputs;
 use crate::rel::{
     Aggregate, Frame, FrameBound, FrameUnits, JoinShape, Over, OverCall, Rank, RankEnd, Rel, RelOp,
-    RelRef, WindowSource, constant, expr_schema, extended, sorted,
+    RelRef, constant, expr_schema, walk,
 };
 
-/// The relation with batch semantics. With `legacy_over`, OVER keeps the streaming operators, whose
-/// state is in the snapshots of release 0.1.0.
-pub(super) fn rewrite(
-    context: &PlanContext<'_>,
-    rel: &RelRef,
-    legacy_over: bool,
-) -> Result<RelRef> {
-    let inputs = rel.inputs().into_iter();
-    let inputs = inputs.map(|input| rewrite(context, input, legacy_over));
-    let rel = with_inputs(rel, inputs.collect::<Result<_>>()?);
-    if let Some(complete) = with_complete_groups(context, &rel)? {
-        return Ok(complete);
-    }
+/// The relation with batch semantics.
+pub(super) fn rewrite(context: &PlanContext<'_>, rel: &RelRef) -> Result<RelRef> {
+    walk::try_bottom_up(rel, |rel| rewrite_one(context, rel))
+}
+
+pub(super) fn rewrite_one(context: &PlanContext<'_>, rel: RelRef) -> Result<RelRef> {
     match &rel.op {
         RelOp::GroupAggregate {
             keys, aggregates, ..
-        } if keys.is_empty() => one_row(context, &rel, aggregates),
-        _ if legacy_over => Ok(rel),
+        } if has_row_for_no_input(keys, aggregates) => one_row(context, &rel, aggregates),
         RelOp::Over(over) => Ok(Arc::new(Rel {
             op: RelOp::Over(Over {
                 batch: true,
@@ -51,6 +41,12 @@ pub(super) fn rewrite(
         RelOp::Rank(rank) if !is_top_n(rank) => Ok(filtered_over(&rel, rank)),
         _ => Ok(rel),
     }
+}
+
+/// PyFlink calls no pandas function for an empty input.
+pub(super) fn has_row_for_no_input(keys: &[usize], aggregates: &[Aggregate]) -> bool {
+    let is_pandas = |call: &Aggregate| call.python.as_deref().is_some_and(is_pandas);
+    keys.is_empty() && (aggregates.is_empty() || !aggregates.iter().all(is_pandas))
 }
 
 /// Whether a streaming operator can compute a rank.
@@ -154,65 +150,4 @@ fn empty_multiset(multiset: &LogicalField) -> Expr {
     // Without its metadata, it would be a MAP.
     let metadata = FieldMetadata::new_from_field(&field);
     Expr::Literal(ScalarValue::Map(Arc::new(empty)), Some(metadata))
-}
-
-/// What is left of the updates of a bounded input when it has ended.
-pub(super) fn final_rows(rel: RelRef) -> RelRef {
-    match rel.updating {
-        true => sorted(rel, Vec::new(), None),
-        false => rel,
-    }
-}
-
-/// In a batch job, a pandas function must see only complete groups. They become one window that ends with the input.
-fn with_complete_groups(context: &PlanContext<'_>, rel: &Rel) -> Result<Option<RelRef>> {
-    let RelOp::GroupAggregate {
-        input,
-        keys,
-        aggregates,
-        ..
-    } = &rel.op
-    else {
-        return Ok(None);
-    };
-    if aggregates.iter().all(|call| call.python.is_none())
-        || aggregates.iter().any(|call| call.function == PYTHON)
-    {
-        return Ok(None);
-    }
-    let bound = |name, time_ms| {
-        let field = LogicalField {
-            logical_type: LogicalType::Timestamp(3),
-            nullable: false,
-        };
-        (
-            literal_expr(ScalarValue::TimestampMillisecond(Some(time_ms), None)),
-            column(name, field),
-        )
-    };
-    let start = input.columns.len();
-    let complete = Arc::new(Rel {
-        op: RelOp::WindowAggregate {
-            input: extended(input.clone(), vec![bound("$start", 0), bound("$end", 1)]),
-            window: WindowSource::Attached {
-                start,
-                end: start + 1,
-            },
-            keys: keys.clone(),
-            aggregates: aggregates.clone(),
-            properties: Vec::new(),
-        },
-        columns: rel.columns.clone(),
-        window: None,
-        updating: false,
-    });
-    // PyFlink calls no pandas function for an empty input.
-    if keys.is_empty()
-        && !aggregates
-            .iter()
-            .all(|call| call.python.as_deref().is_some_and(is_pandas))
-    {
-        return one_row(context, &complete, aggregates).map(Some);
-    }
-    Ok(Some(complete))
 }

@@ -15,7 +15,7 @@ use crate::error::{Result, SqlError};
 use crate::rel::expr::{FIELD_ACCESS, coerce_built_in, column, scalar, text};
 use crate::rel::inputs::{input_ref, replace_inputs};
 use crate::rel::sink::SinkPlan;
-use crate::rel::{Aggregate, Column, Rel, RelOp, RelRef, expr_schema, keys};
+use crate::rel::{Aggregate, Column, Rel, RelOp, RelRef, expr_schema, final_rows, keys};
 use crate::statement::OnConflict;
 
 /// Sees to it that the sink gets one row for each key.
@@ -68,6 +68,9 @@ pub(crate) fn settle(
             .hint(format!("set '{}' to 'NONE'", UPSERT_MATERIALIZE.key)));
         }
         plan.rel = one_a_key(context, &plan.rel, &plan.primary_key, function)?;
+        if final_rows::is_required(options) {
+            plan.rel = final_rows::everywhere(&plan.rel);
+        }
         plan.materialized = true;
     }
     Ok(())

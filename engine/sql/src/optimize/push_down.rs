@@ -15,7 +15,7 @@ use crate::rel::inputs::{all_inputs, as_input_ref, input_ref, replace_inputs};
 use crate::rel::python::{self, PythonOp};
 use crate::rel::walk::{ByAddress, with_inputs};
 use crate::rel::{
-    Join, JoinShape, Rel, RelOp, RelRef, Scan, Unnest, computed, filter_by, guard, join,
+    Join, JoinShape, Rel, RelOp, RelRef, Scan, Unnest, computed, filter_by, final_rows, guard, join,
 };
 
 /// The same rows, with every condition checked as early as possible.
@@ -96,6 +96,13 @@ impl PushDown {
                 let (below, mut above) = split(others, 0..rank.input.columns.len(), moves);
                 above.extend(constant);
                 filter_by(with_inputs(rel, vec![self.push(&rank.input, below)]), above)
+            }
+            // Among the changes of a table are rows that are not final.
+            RelOp::Sort(sort) if final_rows::origin(rel).is_some() && sort.input.updating => {
+                let can_hold = final_rows::can_hold(&sort.input);
+                self.through(rel, &sort.input, conditions, |condition| {
+                    can_hold && !is_random(condition)
+                })
             }
             RelOp::Sort(sort) => with_inputs(rel, vec![self.push(&sort.input, conditions)]),
             RelOp::Union { inputs } => {

@@ -21,13 +21,3 @@ pub(crate) fn of(mut rel: &RelRef) -> Option<u64> {
         }
     }
 }
-
-/// In batch mode, a sort follows every LIMIT. Without keys or updates, it would only hold the rows back until the input ends.
-pub(crate) fn without_idle_sort(rel: RelRef) -> RelRef {
-    match &rel.op {
-        RelOp::Sort(sort) if sort.order.is_empty() && of(&sort.input).is_some() => {
-            sort.input.clone()
-        }
-        _ => rel,
-    }
-}

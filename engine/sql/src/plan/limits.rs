@@ -5,7 +5,7 @@ use weir_proto::v1::operator::Kind;
 use crate::rel::operator::Node;
 
 /// Makes each LIMIT end its output, if all sinks end with that. Operators in a JVM finish only at the end of their input,
-/// and the end of the input would discard the pending processing-time timers of an operator.
+/// and the end of the input would close processing-time windows before their time.
 pub(super) fn end_at_limits(nodes: &mut [Node]) {
     let mut ends = Vec::with_capacity(nodes.len());
     for node in &*nodes {

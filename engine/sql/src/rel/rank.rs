@@ -51,12 +51,15 @@ pub(crate) fn kind(rank: &Rank) -> RankKind {
     RankKind::TopN
 }
 
-/// Of a window the last row by event time: if several have that time, it is the last one to come, as in every deduplication.
+/// Of a window the last row by a time attribute: if several have that time, it is the last one to come, as in every deduplication.
 pub(crate) fn is_last_of_window(rank: &Rank) -> bool {
     let row_time = rank.input.window.and_then(|window| window.row_time);
     let one = rank.start == 1 && rank.end == RankEnd::Constant(1) && !rank.with_rank;
     match rank.order.as_slice() {
-        [key] => one && key.descending && Some(key.column) == row_time,
+        [key] => {
+            let is_attribute = rank.input.columns[key.column].time.is_some();
+            one && key.descending && (is_attribute || Some(key.column) == row_time)
+        }
         _ => false,
     }
 }

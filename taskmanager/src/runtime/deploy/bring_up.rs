@@ -161,7 +161,8 @@ impl BringUp {
             None => Input::Channels(Box::new(ChannelInput::new(ends.inputs, opened.in_flight))),
         };
         ends.outputs.tap = member.meter.tap();
-        let chain = Chain::new(opened.operators.into(), ends.outputs);
+        let mut chain = Chain::new(opened.operators.into(), ends.outputs);
+        chain.query_time_ms = self.site.graph.query_time_ms;
         let (meter, clock) = (Arc::clone(&member.meter), self.site.clock.clone());
         let (key, events) = (region.key.clone(), region.events());
         let mut subtask = Box::new(Subtask::new(key, id, input, chain, meter, events, clock));

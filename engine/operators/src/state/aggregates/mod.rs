@@ -15,6 +15,7 @@ mod table;
 mod windows;
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, RecordBatch};
@@ -25,7 +26,7 @@ use weir_layout::tables::number::{DISTINCT, GROUPS, VALUES};
 
 use super::expiry::Expiry;
 use super::keys::KeyCache;
-use super::{BatchKeys, DirtySet, KeyFilter, State};
+use super::{BatchKeys, DirtySet, KeyFilter, Pass, State};
 use crate::accumulator::{Accumulators, AggregatePlan};
 use crate::key_table::KeyTable;
 pub use reader::WindowReader;
@@ -161,6 +162,29 @@ impl AggregateTable {
             self.load(&missing, state)?;
         }
         self.renew(keys, state)
+    }
+
+    /// The tables in the backend.
+    pub fn numbers(&self) -> Vec<StateTable> {
+        tables(&self.plan).collect()
+    }
+
+    /// The slots of the next groups, or `None` at the end. Only for a table without a prefix.
+    pub fn next_slots(
+        &mut self,
+        pass: &mut Pass,
+        state: &mut State<'_>,
+    ) -> Result<Option<Vec<u32>>> {
+        if pass.is_cached() {
+            let alive = |slots: Range<u32>| slots.filter(|slot| self.is_alive(*slot)).collect();
+            return Ok(pass.slots(self.keys.len()).map(alive));
+        }
+        let mut keys = BatchKeys::default();
+        if !pass.entries(GROUPS, state, |key, _| keys.push(&[], key))? {
+            return Ok(None);
+        }
+        self.resolve(&mut keys, state)?;
+        Ok(Some(keys.slots))
     }
 
     /// Groups the rows of a resolved batch by key.

@@ -113,6 +113,10 @@ impl Table for AggregateTable {
             + self.deleted.memory()
     }
 
+    fn is_cached(&self) -> bool {
+        self.keys.complete
+    }
+
     fn is_full(&self) -> bool {
         self.keys.table.is_full()
     }

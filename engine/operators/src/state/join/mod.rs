@@ -13,11 +13,13 @@ mod rows;
 mod side;
 mod table;
 
-use weir_dataflow::{OpenContext, Result, StateWrites};
+use weir_dataflow::key::EncodedKeys;
+use weir_dataflow::{OpenContext, Result, StateTable, StateWrites};
 use weir_layout::tables::JoinSide;
 
-use super::Ttl;
 use super::keys::KeyCache;
+use super::{Pass, State, Ttl};
+use crate::codec::Reader;
 pub use due::Due;
 pub use load::Pages;
 pub use side::{NONE, Side};
@@ -128,6 +130,28 @@ impl JoinTable {
         self.sides[input].set_matches(entry, matches, now_ms);
     }
 
+    /// The tables in the backend.
+    pub fn numbers(&self) -> Vec<StateTable> {
+        self.sides.iter().map(|side| side.table).collect()
+    }
+
+    /// The next rows without a partner and their input, or `None` at the end. Only for insert-only inputs.
+    pub fn next_unmatched(
+        &self,
+        pass: &mut Pass,
+        state: &mut State<'_>,
+    ) -> Result<Option<(usize, EncodedKeys)>> {
+        while let Some(side) = self.sides.get(pass.part) {
+            if side.spec.tracks_matches
+                && let Some(rows) = side.next_unmatched(pass, state)?
+            {
+                return Ok(Some((pass.part, rows)));
+            }
+            pass.next_part();
+        }
+        Ok(None)
+    }
+
     /// Sets a frozen entry aside before it changes.
     #[inline]
     fn thaw(&mut self, input: usize, entry: u32) {
@@ -135,5 +159,32 @@ impl JoinTable {
         if side.dirty.is_frozen() && side.dirty.thaw(entry) {
             side.write(entry, &self.keys, &mut self.thawed);
         }
+    }
+}
+
+impl Side {
+    fn next_unmatched(
+        &self,
+        pass: &mut Pass,
+        state: &mut State<'_>,
+    ) -> Result<Option<EncodedKeys>> {
+        let mut rows = EncodedKeys::default();
+        let mut add = |entry: side::Entry<'_>| match entry.matches {
+            0 => rows.push([entry.row, &[]]),
+            _ => Ok(()),
+        };
+        if pass.is_cached() {
+            let Some(mut entries) = pass.slots(self.len()) else {
+                return Ok(None);
+            };
+            entries.try_for_each(|entry| add(self.entry(entry)))?;
+            return Ok(Some(rows));
+        }
+        let has_entries = pass.entries(self.table, state, |key, value| {
+            let mut suffix = Reader(key);
+            suffix.bytes()?;
+            add(entry::decode(self.spec, suffix.0, value)?)
+        })?;
+        Ok(has_entries.then_some(rows))
     }
 }

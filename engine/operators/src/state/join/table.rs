@@ -158,6 +158,10 @@ impl Table for JoinTable {
             + self.thawed.memory()
     }
 
+    fn is_cached(&self) -> bool {
+        self.sides.iter().all(|side| side.complete)
+    }
+
     fn is_full(&self) -> bool {
         self.keys.table.is_full() || self.sides.iter().any(Side::is_full)
     }

@@ -19,7 +19,7 @@ use weir_proto::v1;
 
 use super::expiry::Expiry;
 use super::keys::KeyCache;
-use super::{BatchKeys, State};
+use super::{BatchKeys, Pass, State};
 use crate::codec::VERSION;
 pub(super) use arena::{Arena, Place};
 use cache::Rows;
@@ -138,6 +138,29 @@ impl RowTable {
             }
         }
         Ok(())
+    }
+
+    /// The slots of the next keys, or `None` at the end.
+    pub fn next_slots(
+        &mut self,
+        pass: &mut Pass,
+        state: &mut State<'_>,
+    ) -> Result<Option<Vec<u32>>> {
+        if pass.is_cached() {
+            return Ok(pass.slots(self.keys.len()).map(Vec::from_iter));
+        }
+        let (mut keys, mut last_key) = (BatchKeys::default(), pass.last_key.take());
+        let has_entries = pass.entries(self.table, state, |entry, _| {
+            let (key, _) = load::split_key(self.shape, entry)?;
+            if last_key.as_deref() == Some(key) {
+                return Ok(());
+            }
+            key.clone_into(last_key.get_or_insert_default());
+            keys.push(&[], key)
+        })?;
+        pass.last_key = last_key;
+        self.resolve(&mut keys, state)?;
+        Ok(has_entries.then_some(keys.slots))
     }
 
     /// Groups the rows of a resolved batch by key.

@@ -158,6 +158,10 @@ impl Table for RowTable {
         }
     }
 
+    fn is_cached(&self) -> bool {
+        self.keys.complete
+    }
+
     fn is_full(&self) -> bool {
         self.keys.table.is_full() || self.rows.all.len() > 3 << 30
     }
