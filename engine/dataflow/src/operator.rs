@@ -94,6 +94,7 @@ pub trait Operator: Send {
     }
 
     /// All inputs have ended (after the last watermark, `i64::MAX`): emit what is left, or leave it to [`Self::emit_more`].
+    /// Results must precede that watermark, because a sort or a batch job's operator takes it for the end.
     fn end_of_data(&mut self, context: &mut Context<'_>) -> Result<()> {
         let _ = context;
         Ok(())

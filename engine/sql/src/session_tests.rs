@@ -370,6 +370,39 @@ fn a_batch_job_writes_final_rows_of_tables_that_end() {
 }
 
 #[test]
+fn no_edge_of_a_batch_job_has_updates() {
+    let mut session = session();
+    let tables = "SET 'execution.runtime-mode' = 'batch';
+        SET 'table.exec.sink.upsert-materialize' = 'FORCE';
+        CREATE TABLE t (a INT, b INT, now AS PROCTIME()) WITH ('connector' = 'datagen', 'number-of-rows' = '9');
+        CREATE TABLE keyed (a INT PRIMARY KEY NOT ENFORCED, b BIGINT)
+        WITH ('connector' = 'jdbc', 'url' = 'jdbc:postgresql://localhost/d', 'table-name' = 'keyed');";
+    run(&mut session, tables).unwrap();
+    for query in [
+        "SELECT a, b FROM t",
+        "SELECT MIN(a), COUNT(*) FROM (SELECT a FROM t GROUP BY a HAVING SUM(b) > 1)",
+        "SELECT x.a, y.b FROM t x FULL JOIN t y ON x.a = y.b",
+        "SELECT a, b FROM t WHERE a NOT IN (SELECT b FROM t)",
+        "SELECT a, (SELECT b FROM t y WHERE y.a = x.b) FROM t x",
+        "SELECT a, b FROM t EXCEPT ALL SELECT b, a FROM t",
+        "SELECT a, b FROM (SELECT a, b FROM t ORDER BY b LIMIT 2)",
+        "SELECT a, b FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY b ORDER BY now DESC) AS n FROM t) WHERE n = 1",
+        "SELECT a, SUM(b) OVER (ORDER BY a) FROM t",
+    ] {
+        let planned = run(&mut session, &format!("INSERT INTO keyed {query}")).unwrap();
+        let StatementResult::Job(job) = planned else {
+            panic!("{planned:?}");
+        };
+        assert!(
+            job.graph.edges.iter().all(|edge| edge.append_only),
+            "{query}"
+        );
+        let mut operators = job.graph.vertices.iter().flat_map(|vertex| &vertex.chain);
+        assert!(operators.all(|operator| operator.name != "Sort"), "{query}");
+    }
+}
+
+#[test]
 fn only_an_append_only_result_has_a_row_limit() {
     let mut session = session();
     let tables = "CREATE TABLE t (a INT) WITH ('connector' = 'datagen');

@@ -132,7 +132,7 @@ const FIELDS: &[(&str, Impact, &str)] = &[
     ("Rank", INTERNAL, "output_rank input_retracts emit_update_before upsert_key ends_output holds_output"),
     ("WindowRank", COMPARED, "partition_columns order"),
     ("WindowRank", UNKNOWN, "start end time_zone last_of_equal"),
-    ("WindowRank", INTERNAL, "output_rank window_start_column window_end_column"),
+    ("WindowRank", INTERNAL, "output_rank window_start_column window_end_column last_by_attribute"),
     ("Sort", COMPARED, "order"),
     ("Sort", INTERNAL, "time_column"),
     ("Unnest", COMPARED, "collection with_ordinality condition"),

@@ -299,7 +299,12 @@ impl<O: KeyedOperator> Operator for Keyed<O> {
         if batch.num_rows() == 0 {
             return Ok(());
         }
+        let can_hold = self.emptied.is_some();
         self.run(runtime, |operator, context| {
+            if !can_hold && !operator.held_tables().is_empty() {
+                let message = "an operator received rows after it had emitted its final ones";
+                return Err(Error::Internal(message.to_owned()));
+            }
             operator.process(input, batch, context)
         })
     }

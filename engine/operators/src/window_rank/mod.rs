@@ -78,7 +78,7 @@ impl KeyedOperator for WindowRank {
                 order: SortOrder::new(input, &spec.order)?,
                 start: size(spec.start - 1),
                 end: size(spec.end),
-                last_of_equal: spec.last_of_equal,
+                last_of_equal: spec.last_of_equal || spec.last_by_attribute,
             },
             window_columns: (
                 spec.window_start_column as usize,

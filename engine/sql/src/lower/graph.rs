@@ -57,6 +57,7 @@ pub(crate) fn format_version(nodes: &[Node]) -> u32 {
         }
         // Older task managers emit its rows after the final watermark.
         Kind::Sort(spec) => spec.order.is_empty(),
+        Kind::WindowRank(spec) => spec.last_by_attribute,
         kind => kind.holds_output(),
     };
     if nodes.iter().any(needs_version_5) {

@@ -45,6 +45,8 @@ impl Lowering<'_> {
         };
         let meaning = meaning::rank(rank);
         let order = sort_columns(&rank.order);
+        let last_by = rank::last_by(rank);
+        let row_time = rank.input.window.and_then(|window| window.row_time);
         let (kind, name) = match kind {
             RankKind::Window {
                 start: window_start,
@@ -59,7 +61,9 @@ impl Lowering<'_> {
                     window_start_column: encode::index(window_start),
                     window_end_column: encode::index(window_end),
                     time_zone: time_zone(self.context, &rank.input),
-                    last_of_equal: rank::is_last_of_window(rank),
+                    last_of_equal: last_by.is_some() && last_by == row_time,
+                    last_by_attribute: last_by
+                        .is_some_and(|at| rank.input.columns[at].time.is_some()),
                 }),
                 "WindowRank",
             ),

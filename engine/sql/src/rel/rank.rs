@@ -51,16 +51,12 @@ pub(crate) fn kind(rank: &Rank) -> RankKind {
     RankKind::TopN
 }
 
-/// Of a window the last row by a time attribute: if several have that time, it is the last one to come, as in every deduplication.
-pub(crate) fn is_last_of_window(rank: &Rank) -> bool {
-    let row_time = rank.input.window.and_then(|window| window.row_time);
+/// The column by which a rank keeps only the last row. If that is a time, it is the last one to come of several, as in every deduplication.
+pub(crate) fn last_by(rank: &Rank) -> Option<usize> {
     let one = rank.start == 1 && rank.end == RankEnd::Constant(1) && !rank.with_rank;
     match rank.order.as_slice() {
-        [key] => {
-            let is_attribute = rank.input.columns[key.column].time.is_some();
-            one && key.descending && (is_attribute || Some(key.column) == row_time)
-        }
-        _ => false,
+        [key] if one && key.descending => Some(key.column),
+        _ => None,
     }
 }
 
