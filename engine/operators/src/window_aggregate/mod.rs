@@ -163,7 +163,9 @@ impl KeyedOperator for WindowAggregate {
     }
 
     fn process(&mut self, _: usize, batch: Batch, context: &mut Context<'_>) -> Result<()> {
-        let batch = self.late.timed(batch, self.spec.window.as_ref())?;
+        let has_time_column = matches!(self.time_from, TimeFrom::Row(_));
+        let window = self.spec.window.as_ref().filter(|_| has_time_column);
+        let batch = self.late.timed(batch, window)?;
         if batch.num_rows() == 0 {
             return Ok(());
         }

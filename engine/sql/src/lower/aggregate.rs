@@ -89,6 +89,7 @@ impl Lowering<'_> {
                 columns: encode::indexes(&key),
             }),
             holds_output: holds_output(rel),
+            ..Default::default()
         };
         let meaning = meaning::group_aggregate(keys, aggregates, &input.columns);
         // The keys of JSON_OBJECTAGG are checked against all rows of the group.

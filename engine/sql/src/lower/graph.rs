@@ -58,6 +58,8 @@ pub(crate) fn format_version(nodes: &[Node]) -> u32 {
         // Older task managers emit its rows after the final watermark.
         Kind::Sort(spec) => spec.order.is_empty(),
         Kind::WindowRank(spec) => spec.last_by_attribute,
+        Kind::GroupAggregate(spec) => spec.empty_result != 0 || spec.holds_output,
+        Kind::ChangelogNormalize(spec) => spec.keeps_all,
         kind => kind.holds_output(),
     };
     if nodes.iter().any(needs_version_5) {

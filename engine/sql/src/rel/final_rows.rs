@@ -57,7 +57,7 @@ pub(crate) fn everywhere(rel: &RelRef) -> RelRef {
                 with_inputs(&rel, vec![changes(&conversion.input)])
             }
             (RelOp::Join(join), _) if matches!(join.shape, JoinShape::Temporal { .. }) => {
-                with_inputs(&rel, vec![join.left.clone(), changes(&join.right)])
+                with_inputs(&rel, vec![changes(&join.left), changes(&join.right)])
             }
             _ => rel,
         })
