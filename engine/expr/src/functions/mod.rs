@@ -42,7 +42,7 @@ use std::sync::{Arc, LazyLock};
 use datafusion_expr::ScalarUDF;
 
 pub(crate) use arithmetic::is_native;
-pub use clock::{set_processing_time, set_watermark};
+pub use clock::{set_processing_time, set_query_time, set_watermark};
 pub use function::Function;
 pub use integers::{NEGATE, WRAPPING, without_wrapping};
 pub(crate) use params::Argument;

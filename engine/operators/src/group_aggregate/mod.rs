@@ -11,7 +11,7 @@ use arrow::compute::interleave;
 use arrow::datatypes::{Schema, SchemaRef};
 use weir_dataflow::agg::{CallPlan, LAST_ROW};
 use weir_dataflow::key::KeyEncoder;
-use weir_dataflow::{Batch, Error, OpenContext, OperatorStates, Result};
+use weir_dataflow::{Batch, Error, OpenContext, OperatorStates, Result, StateTable};
 use weir_layout::tables::{self, Declare, Groups};
 use weir_proto::v1;
 use weir_proto::v1::group_aggregate::EmptyResult;
@@ -21,7 +21,7 @@ use crate::accumulator::{AggregatePlan, Collection, Overflows, results};
 use crate::failed_rows::FailedRows;
 use crate::input::{check_kinds, indexes};
 use crate::state::{
-    AggregateTable, BatchKeys, Context, Keyed, KeyedOperator, State, Table, rows_of,
+    AggregateTable, BatchKeys, Context, Keyed, KeyedOperator, Pass, State, Table, rows_of,
 };
 use crate::unique_keys::UniqueKeys;
 use changelog::{Emission, Touched};
@@ -116,7 +116,8 @@ impl<const EVERY_CHANGE: bool> KeyedOperator for GroupAggregate<EVERY_CHANGE> {
             output: context.output_schema.clone(),
             keys: BatchKeys::default(),
             failed: FailedRows::new(&context.info),
-            missing: (spec.key_columns.is_empty() && phase != Phase::Local)
+            // Held groups are deleted once they are emitted, so a batch job gets this row from a join.
+            missing: (spec.key_columns.is_empty() && phase != Phase::Local && !spec.holds_output)
                 .then_some(EmptyResult::FromStart),
         })
     }
@@ -134,6 +135,27 @@ impl<const EVERY_CHANGE: bool> KeyedOperator for GroupAggregate<EVERY_CHANGE> {
         } else {
             0
         }
+    }
+
+    fn held_tables(&self) -> Vec<StateTable> {
+        if self.spec.holds_output {
+            self.store.numbers()
+        } else {
+            Vec::new()
+        }
+    }
+
+    fn held_rows(&mut self, pass: &mut Pass, state: &mut State<'_>) -> Result<Option<Batch>> {
+        let Some(slots) = self.store.next_slots(pass, state)? else {
+            return Ok(None);
+        };
+        let mut columns = self.store.decode_keys(&self.encoder, &slots)?;
+        let (keys, mut overflows) = (columns.len(), Overflows::new());
+        columns.extend(self.results(&slots, &mut overflows)?);
+        let results = keys..columns.len();
+        let rows = rows_of(&self.output, columns, slots.len())?;
+        let rows = self.failed.fitting(rows, results, &overflows)?;
+        Ok(Some(Batch::inserts(rows)))
     }
 
     fn process(&mut self, _: usize, mut batch: Batch, context: &mut Context<'_>) -> Result<()> {
@@ -158,6 +180,14 @@ impl<const EVERY_CHANGE: bool> KeyedOperator for GroupAggregate<EVERY_CHANGE> {
             self.store.resolve(&mut self.keys, &mut context.state)?;
         }
         self.store.group(&mut self.keys);
+        if self.spec.holds_output {
+            let (slots, state) = (&self.keys.slots, &mut context.state);
+            self.store.count(batch.data(), None, slots, state)?;
+            for slot in &self.keys.distinct {
+                self.store.set_alive(*slot, true);
+            }
+            return Ok(());
+        }
         let mut changes = match EVERY_CHANGE {
             true => self.count_each(batch.data(), &mut context.state)?,
             false => self.count(&batch, &mut context.state)?,
@@ -186,6 +216,9 @@ impl<const EVERY_CHANGE: bool> KeyedOperator for GroupAggregate<EVERY_CHANGE> {
     }
 
     fn watermark(&mut self, watermark_ms: i64, context: &mut Context<'_>) -> Result<i64> {
+        if watermark_ms == i64::MAX {
+            self.emit_empty_result(context)?;
+        }
         self.emit_partials(context).map(|()| watermark_ms)
     }
 
@@ -195,7 +228,6 @@ impl<const EVERY_CHANGE: bool> KeyedOperator for GroupAggregate<EVERY_CHANGE> {
     }
 
     fn end_of_data(&mut self, context: &mut Context<'_>) -> Result<()> {
-        self.emit_empty_result(context)?;
         self.emit_partials(context)
     }
 

@@ -55,9 +55,16 @@ pub(crate) fn format_version(nodes: &[Node]) -> u32 {
     };
     let needs_version_5 = |node: &Node| match &node.kind {
         kind if calls_any(kind, &IMPLICIT_CASTS) => true,
-        Kind::GroupAggregate(spec) => spec.empty_result != 0,
+        Kind::WindowAssign(v1::WindowAssign { window, .. })
+        | Kind::WindowAggregate(v1::WindowAggregate { window, .. }) => {
+            window.is_some_and(|window| window.skips_null_times)
+        }
+        // Older task managers emit its rows after the final watermark.
+        Kind::Sort(spec) => spec.order.is_empty(),
+        Kind::WindowRank(spec) => spec.last_by_attribute,
+        Kind::GroupAggregate(spec) => spec.empty_result != 0 || spec.holds_output,
         Kind::ChangelogNormalize(spec) => spec.keeps_all,
-        _ => false,
+        kind => kind.holds_output(),
     };
     if nodes.iter().any(needs_version_5) || nodes.iter().any(has_newer_arithmetic) {
         5

@@ -4,7 +4,7 @@ use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
 
 use super::identity::meaning;
-use super::{Lowering, encode, exchange, time_zone};
+use super::{Lowering, encode, exchange, holds_output, time_zone};
 use crate::error::{Result, SqlError};
 use crate::rel::operator::Node;
 use crate::rel::rank::{self, RankKind};
@@ -31,6 +31,7 @@ impl Lowering<'_> {
                 keep_last,
                 emit_update_before: true,
                 state_ttl_ms: self.state_ttl_ms(),
+                holds_output: holds_output(rel),
             };
             let inputs = exchange(&inputs, 0, &partition);
             return Ok(self.keyed(rel, Kind::Deduplicate(spec), "Deduplicate", meaning, inputs));
@@ -44,6 +45,8 @@ impl Lowering<'_> {
         };
         let meaning = meaning::rank(rank);
         let order = sort_columns(&rank.order);
+        let last_by = rank::last_by(rank);
+        let row_time = rank.input.window.and_then(|window| window.row_time);
         let (kind, name) = match kind {
             RankKind::Window {
                 start: window_start,
@@ -58,7 +61,9 @@ impl Lowering<'_> {
                     window_start_column: encode::index(window_start),
                     window_end_column: encode::index(window_end),
                     time_zone: time_zone(self.context, &rank.input),
-                    last_of_equal: rank::is_last_of_window(rank),
+                    last_of_equal: last_by.is_some() && last_by == row_time,
+                    last_by_attribute: last_by
+                        .is_some_and(|at| rank.input.columns[at].time.is_some()),
                 }),
                 "WindowRank",
             ),
@@ -75,6 +80,7 @@ impl Lowering<'_> {
                     emit_update_before: true,
                     state_ttl_ms: self.state_ttl_ms(),
                     ends_output: false,
+                    holds_output: holds_output(rel),
                 }),
                 "Rank",
             ),
