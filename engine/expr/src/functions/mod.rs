@@ -14,6 +14,7 @@ mod format;
 mod function;
 mod hash;
 mod inet;
+mod integers;
 mod json;
 mod json_build;
 mod json_documents;
@@ -41,8 +42,9 @@ use std::sync::{Arc, LazyLock};
 use datafusion_expr::ScalarUDF;
 
 pub(crate) use arithmetic::is_native;
-pub use clock::{set_processing_time, set_watermark};
+pub use clock::{set_processing_time, set_query_time, set_watermark};
 pub use function::Function;
+pub use integers::{NEGATE, WRAPPING, without_wrapping};
 pub(crate) use params::Argument;
 pub(crate) use random::Sequence;
 
@@ -58,6 +60,7 @@ static ALL: LazyLock<Vec<Arc<ScalarUDF>>> = LazyLock::new(|| {
         format::functions(),
         hash::functions(),
         inet::functions(),
+        integers::functions(),
         json::functions(),
         json_build::functions(),
         like::functions(),

@@ -11,16 +11,17 @@ use arrow::compute::interleave;
 use arrow::datatypes::{Schema, SchemaRef};
 use weir_dataflow::agg::{CallPlan, LAST_ROW};
 use weir_dataflow::key::KeyEncoder;
-use weir_dataflow::{Batch, Error, OpenContext, OperatorStates, Result};
+use weir_dataflow::{Batch, Error, OpenContext, OperatorStates, Result, StateTable};
 use weir_layout::tables::{self, Declare, Groups};
 use weir_proto::v1;
 use weir_proto::v1::group_aggregate::EmptyResult;
 use weir_proto::v1::window_aggregate::Phase;
 
-use crate::accumulator::{AggregatePlan, Collection, results};
+use crate::accumulator::{AggregatePlan, Collection, Overflows, results};
+use crate::failed_rows::FailedRows;
 use crate::input::{check_kinds, indexes};
 use crate::state::{
-    AggregateTable, BatchKeys, Context, Keyed, KeyedOperator, State, Table, rows_of,
+    AggregateTable, BatchKeys, Context, Keyed, KeyedOperator, Pass, State, Table, rows_of,
 };
 use crate::unique_keys::UniqueKeys;
 use changelog::{Emission, Touched};
@@ -42,6 +43,7 @@ pub struct GroupAggregate<const EVERY_CHANGE: bool = false> {
     encoder: KeyEncoder,
     output: SchemaRef,
     keys: BatchKeys,
+    failed: FailedRows,
     /// Set while an aggregation without keys may lack its row: the first mode in which that row is due.
     missing: Option<EmptyResult>,
 }
@@ -113,7 +115,9 @@ impl<const EVERY_CHANGE: bool> KeyedOperator for GroupAggregate<EVERY_CHANGE> {
             encoder,
             output: context.output_schema.clone(),
             keys: BatchKeys::default(),
-            missing: (spec.key_columns.is_empty() && phase != Phase::Local)
+            failed: FailedRows::new(&context.info),
+            // Held groups are deleted once they are emitted, so a batch job gets this row from a join.
+            missing: (spec.key_columns.is_empty() && phase != Phase::Local && !spec.holds_output)
                 .then_some(EmptyResult::FromStart),
         })
     }
@@ -131,6 +135,27 @@ impl<const EVERY_CHANGE: bool> KeyedOperator for GroupAggregate<EVERY_CHANGE> {
         } else {
             0
         }
+    }
+
+    fn held_tables(&self) -> Vec<StateTable> {
+        if self.spec.holds_output {
+            self.store.numbers()
+        } else {
+            Vec::new()
+        }
+    }
+
+    fn held_rows(&mut self, pass: &mut Pass, state: &mut State<'_>) -> Result<Option<Batch>> {
+        let Some(slots) = self.store.next_slots(pass, state)? else {
+            return Ok(None);
+        };
+        let mut columns = self.store.decode_keys(&self.encoder, &slots)?;
+        let (keys, mut overflows) = (columns.len(), Overflows::new());
+        columns.extend(self.results(&slots, &mut overflows)?);
+        let results = keys..columns.len();
+        let rows = rows_of(&self.output, columns, slots.len())?;
+        let rows = self.failed.fitting(rows, results, &overflows)?;
+        Ok(Some(Batch::inserts(rows)))
     }
 
     fn process(&mut self, _: usize, mut batch: Batch, context: &mut Context<'_>) -> Result<()> {
@@ -155,7 +180,15 @@ impl<const EVERY_CHANGE: bool> KeyedOperator for GroupAggregate<EVERY_CHANGE> {
             self.store.resolve(&mut self.keys, &mut context.state)?;
         }
         self.store.group(&mut self.keys);
-        let changes = match EVERY_CHANGE {
+        if self.spec.holds_output {
+            let (slots, state) = (&self.keys.slots, &mut context.state);
+            self.store.count(batch.data(), None, slots, state)?;
+            for slot in &self.keys.distinct {
+                self.store.set_alive(*slot, true);
+            }
+            return Ok(());
+        }
+        let mut changes = match EVERY_CHANGE {
             true => self.count_each(batch.data(), &mut context.state)?,
             false => self.count(&batch, &mut context.state)?,
         };
@@ -171,6 +204,7 @@ impl<const EVERY_CHANGE: bool> KeyedOperator for GroupAggregate<EVERY_CHANGE> {
             self.missing = is_emptied.then_some(EmptyResult::WhenEmptied);
         }
         let keys = batch.data().project(self.encoder.columns())?;
+        changes.withhold_overflows(&keys, &self.failed)?;
         let emission = Emission {
             update_before: self.spec.emit_update_before,
             // Also what stays the same tells the operators behind that their state is needed.
@@ -182,6 +216,9 @@ impl<const EVERY_CHANGE: bool> KeyedOperator for GroupAggregate<EVERY_CHANGE> {
     }
 
     fn watermark(&mut self, watermark_ms: i64, context: &mut Context<'_>) -> Result<i64> {
+        if watermark_ms == i64::MAX {
+            self.emit_empty_result(context)?;
+        }
         self.emit_partials(context).map(|()| watermark_ms)
     }
 
@@ -191,7 +228,6 @@ impl<const EVERY_CHANGE: bool> KeyedOperator for GroupAggregate<EVERY_CHANGE> {
     }
 
     fn end_of_data(&mut self, context: &mut Context<'_>) -> Result<()> {
-        self.emit_empty_result(context)?;
         self.emit_partials(context)
     }
 
@@ -229,9 +265,17 @@ impl<const EVERY_CHANGE: bool> GroupAggregate<EVERY_CHANGE> {
             existence.push((place.0 == 1 || self.store.is_alive(*slot), true));
             previous.push(place);
         }
-        let initial = self.results(&self.keys.distinct)?;
+        let mut overflows = <[Overflows; 2]>::default();
+        let initial = self.results(&self.keys.distinct, &mut overflows[0])?;
         let partials = self.store.scan(rows, &self.keys.slots, state)?;
-        let after = results(self.store.plan(), &partials)?;
+        let after = results(self.store.plan(), &partials, &mut overflows[1])?;
+        if overflows.iter().any(|rows| !rows.is_empty()) {
+            let error = |(array, place): &(usize, usize)| overflows[*array].get(place).cloned();
+            let errors = previous.iter().map(error).enumerate();
+            overflows[0] = errors
+                .filter_map(|(row, error)| Some((row, error?)))
+                .collect();
+        }
         let before = initial
             .iter()
             .zip(&after)
@@ -242,6 +286,7 @@ impl<const EVERY_CHANGE: bool> GroupAggregate<EVERY_CHANGE> {
             existence,
             before,
             after,
+            overflows,
         })
     }
 
@@ -255,11 +300,12 @@ impl<const EVERY_CHANGE: bool> GroupAggregate<EVERY_CHANGE> {
             .iter()
             .map(|slot| self.store.is_alive(*slot))
             .collect();
-        let before = self.results(touched)?;
+        let mut overflows = <[Overflows; 2]>::default();
+        let before = self.results(touched, &mut overflows[0])?;
         let signs = self.signs(batch)?;
         self.store
             .count(batch.data(), signs.as_deref(), &self.keys.slots, state)?;
-        let after = self.results(touched)?;
+        let after = self.results(touched, &mut overflows[1])?;
         self.store.end_emptied(touched, state)?;
         let row_count = self.store.plan().declared.row_count;
         let alive = |store: &AggregateTable, slot| {
@@ -276,16 +322,18 @@ impl<const EVERY_CHANGE: bool> GroupAggregate<EVERY_CHANGE> {
             existence,
             before,
             after,
+            overflows,
         })
     }
 
-    fn results(&self, slots: &[u32]) -> Result<Vec<ArrayRef>> {
+    fn results(&self, slots: &[u32], overflows: &mut Overflows) -> Result<Vec<ArrayRef>> {
         if self.store.plan().outputs.is_empty() {
             return Ok(Vec::new());
         }
         results(
             self.store.plan(),
             &self.store.accumulators().partials(slots)?,
+            overflows,
         )
     }
 
@@ -332,8 +380,10 @@ impl<const EVERY_CHANGE: bool> GroupAggregate<EVERY_CHANGE> {
             return Ok(());
         }
         let slots: Vec<u32> = (0..self.store.accumulators().len() as u32).collect();
+        let accumulators = self.store.accumulators();
+        let (slots, partials) = accumulators.for_global_phase(self.store.plan(), &slots)?;
         let mut columns = self.store.decode_keys(&self.encoder, &slots)?;
-        columns.extend(self.store.accumulators().partials(&slots)?);
+        columns.extend(partials);
         let data = rows_of(&self.output, columns, slots.len())?;
         self.store = self.store.emptied()?;
         context.out.emit(Batch::inserts(data))

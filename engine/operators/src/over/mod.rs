@@ -9,6 +9,7 @@
 mod bounded;
 mod cleanup;
 mod frames;
+mod peers;
 mod running;
 mod steps;
 
@@ -20,6 +21,8 @@ use weir_dataflow::{Batch, Error, OpenContext, OperatorStates, Result};
 use weir_layout::tables::{self, Declare, OverFrames, OverTables};
 use weir_proto::v1;
 
+use crate::accumulator::Overflows;
+use crate::failed_rows::FailedRows;
 use crate::input::{check_kinds, schemas};
 use crate::late::LateRows;
 use crate::progress::Progress;
@@ -29,6 +32,7 @@ use crate::state::{
 use crate::window::millis;
 use bounded::Bounded;
 pub(crate) use frames::{Evaluation, FrameCalls, Sorted, take_rows};
+pub(crate) use peers::{Peers, Shared};
 use running::Running;
 pub(crate) use steps::Steps;
 
@@ -45,6 +49,7 @@ pub struct Over {
     pending: Option<TimeBuffer>,
     progress: Progress,
     late: LateRows,
+    failed: FailedRows,
     keys: BatchKeys,
 }
 
@@ -119,13 +124,14 @@ impl KeyedOperator for Over {
             pending: pending.transpose()?,
             progress: Progress::restore(context)?,
             late: LateRows::new(&context.info),
+            failed: FailedRows::new(&context.info),
             keys: BatchKeys::default(),
         })
     }
 
     fn tables(&mut self) -> Vec<&mut dyn Table> {
         let mut tables: Vec<&mut dyn Table> = match &mut self.frames {
-            Frames::Running(running) => vec![&mut running.store],
+            Frames::Running(running) => running.tables(),
             Frames::Bounded(bounded) => bounded.tables(),
         };
         tables.extend(self.pending.as_mut().map(|it| &mut it.table as _));
@@ -211,16 +217,19 @@ impl Over {
             arguments: &arguments,
             times,
         };
+        let mut overflows = Overflows::new();
         let results = match &mut self.frames {
             Frames::Running(running) => {
-                running.process(&input, &mut self.keys, &mut context.state)?
+                running.process(&input, &mut self.keys, &mut context.state, &mut overflows)?
             }
             Frames::Bounded(bounded) => {
-                bounded.process(&input, &mut self.keys, &mut context.state)?
+                bounded.process(&input, &mut self.keys, &mut context.state, &mut overflows)?
             }
         };
         let columns: Vec<ArrayRef> = rows.columns().iter().cloned().chain(results).collect();
         let data = rows_of(&self.output, columns, rows.num_rows())?;
+        let results = rows.num_columns()..data.num_columns();
+        let data = self.failed.fitting(data, results, &overflows)?;
         context.out.emit(Batch::inserts(data))
     }
 

@@ -13,9 +13,10 @@ use weir_dataflow::{Batch, Error, OpenContext, Result, RowKind};
 use weir_layout::tables::{self, Declare, Rows, narrow, running_aggregates};
 use weir_proto::v1;
 
-use crate::accumulator::{Accumulators, AggregatePlan, results};
+use crate::accumulator::{Accumulators, AggregatePlan, Overflows, results};
+use crate::failed_rows::FailedRows;
 use crate::input::{check_kinds, schemas};
-use crate::over::{Evaluation, FrameCalls, Sorted, result_types, take_rows};
+use crate::over::{Evaluation, FrameCalls, Peers, Shared, Sorted, result_types, take_rows};
 use crate::rank::order::SortOrder;
 use crate::state::{BatchKeys, Context, KeyedOperator, RowId, RowTable, Table, rows_of};
 
@@ -34,14 +35,15 @@ pub struct SortedOver {
     rows: RowTable,
     output: SchemaRef,
     keys: BatchKeys,
+    failed: FailedRows,
 }
 
 /// What the rows see of those in front of them.
 enum Frames {
-    /// All of them. With `shares_results` rows that sort the same have the result of the last of them.
+    /// All of them. With `shared`, rows that sort the same have the same results.
     FromStart {
         plan: Box<AggregatePlan>,
-        shares_results: bool,
+        shared: Option<Vec<Shared>>,
     },
     /// So many rows.
     Rows {
@@ -93,6 +95,7 @@ impl KeyedOperator for SortedOver {
             input_retracts: spec.input_retracts,
             output: context.output_schema.clone(),
             keys: BatchKeys::default(),
+            failed: FailedRows::new(&context.info),
         })
     }
 
@@ -147,7 +150,7 @@ impl Sequences {
                 .clone()
                 .map(|(start, row)| (row.saturating_sub(preceding).max(start), row + 1))
                 .collect(),
-            peers: starts.collect(),
+            positions: starts.collect(),
             partitions,
         }
     }
@@ -171,7 +174,7 @@ impl Frames {
                 running_aggregates(calls, input)?,
                 outputs,
             )?),
-            shares_results: !spec.rows,
+            shared: (!spec.rows).then(|| Shared::of(calls)),
         })
     }
 }
@@ -208,47 +211,69 @@ impl SortedOver {
     }
 
     /// The results behind each row of the sequences.
-    fn results(&self, all: &Sequences, columns: &[ArrayRef]) -> Result<Vec<ArrayRef>> {
+    fn results(
+        &self,
+        all: &Sequences,
+        columns: &[ArrayRef],
+        overflows: &mut Overflows,
+    ) -> Result<Vec<ArrayRef>> {
         let read = self.arguments.iter().map(|column| columns[*column].clone());
         let read = rows_of(&self.read, read.collect(), all.ids.len())?;
         let read = take_rows(&read, all.rows.clone())?;
-        let (plan, shares_results) = match &self.frames {
+        let (plan, shared) = match &self.frames {
             Frames::Rows { calls, preceding } => {
-                return calls.results(&all.sorted(&read, *preceding), &read);
+                return calls.results(&all.sorted(&read, *preceding), &read, overflows);
             }
-            Frames::FromStart {
-                plan,
-                shares_results,
-            } => (plan, *shares_results),
+            Frames::FromStart { plan, shared } => (plan, shared),
         };
         let mut accumulators = Accumulators::new(plan)?;
         accumulators.grow(all.numbers.last().map_or(0, |last| *last as usize + 1));
         let prepared = accumulators.prepare(plan, &read, None, &all.numbers)?;
         let partials = accumulators.scan(plan, &read, &prepared, &all.numbers)?;
-        let own = results(plan, &partials)?;
-        if !shares_results {
+        let own = results(plan, &partials, overflows)?;
+        let Some(shared) = shared else {
             return Ok(own);
+        };
+        let note = |at: usize| self.rows.note(all.ids[all.rows[at] as usize]);
+        let peers = Peers::new(&all.numbers, |a, b| note(a) == note(b));
+        let mut ties = vec![0; all.rows.len()];
+        for at in (1..ties.len()).filter(|at| all.numbers[*at] == all.numbers[at - 1]) {
+            ties[at] = ties[at - 1] + i64::from(peers.is_tie(at));
         }
-        Ok(take_arrays(&own, &self.last_peers(all), None)?)
+        peers.results(shared, &own, ties, overflows)
     }
 
-    /// For each row the last one of its sequence that sorts the same.
-    fn last_peers(&self, all: &Sequences) -> UInt32Array {
-        let note = |at: usize| self.rows.note(all.ids[all.rows[at] as usize]);
-        let mut last: Vec<u32> = (0..all.rows.len() as u32).collect();
-        for at in (1..all.rows.len()).rev() {
-            if all.numbers[at] == all.numbers[at - 1] && note(at) == note(at - 1) {
-                last[at - 1] = last[at];
+    /// A row is absent while its results overflow, so it has no twin. It is reported when that begins.
+    fn withhold(
+        &self,
+        all: &mut Sequences,
+        columns: &[ArrayRef],
+        overflows: &Overflows,
+    ) -> Result<()> {
+        let mut new = Overflows::new();
+        for (place, error) in overflows {
+            let twin = all.twins[*place].map(|twin| twin as usize);
+            if all.numbers[*place] % 2 == 1 && twin.is_none_or(|old| !overflows.contains_key(&old))
+            {
+                new.insert(all.rows[*place] as usize, error.clone());
+            }
+            if let Some(twin) = twin.filter(|twin| !overflows.contains_key(twin)) {
+                all.twins[twin] = None;
             }
         }
-        last.into()
+        self.failed.permit(overflows)?;
+        let input = Arc::new(Schema::new(&self.output.fields()[..columns.len()]));
+        self.failed
+            .divert(&rows_of(&input, columns.to_vec(), all.ids.len())?, &new)
     }
 
     /// What leads from the results that there were to those that there are.
     fn changes(&self, touched: &Touched) -> Result<Batch> {
-        let all = self.sequences(touched);
+        let mut all = self.sequences(touched);
         let columns = self.rows.columns(&all.ids)?;
-        let results = self.results(&all, &columns)?;
+        let mut overflows = Overflows::new();
+        let results = self.results(&all, &columns, &mut overflows)?;
+        self.withhold(&mut all, &columns, &overflows)?;
         let compared = RecordBatch::try_new(self.compared_schema.clone(), results.clone())?;
         let compared = self.compared.encode_batch(&compared)?;
         let (mut kinds, mut rows, mut at) = (Vec::new(), Vec::new(), Vec::new());
@@ -259,6 +284,7 @@ impl SortedOver {
         };
         for (place, (number, twin)) in all.numbers.iter().zip(&all.twins).enumerate() {
             match (number % 2 == 1, twin.map(|twin| twin as usize)) {
+                _ if overflows.contains_key(&place) => {}
                 (false, None) => put(RowKind::Delete, place),
                 (true, None) => put(RowKind::Insert, place),
                 (true, Some(old)) if compared.get(old) != compared.get(place) => {

@@ -6,8 +6,9 @@ use datafusion_expr::Expr;
 use sqlparser::ast::{
     self, AccessExpr, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, Subscript, VisitorMut,
 };
-use weir_dataflow::agg::{ARRAY_AGG_IGNORE_NULLS, MATCH_ROWTIME};
+use weir_dataflow::agg::{ARRAY_AGG_IGNORE_NULLS, MATCH_ROWTIME, Variance};
 use weir_dataflow::types::LogicalField;
+use weir_expr::coerce::KNOWN_AS;
 use weir_proto::v1::match_value::Pick;
 
 use super::aggregate;
@@ -153,16 +154,17 @@ impl Values {
         }
         Ok(Some(match argument {
             Some(_) if known == "ARRAY_AGG" => self.array_agg(function)?,
-            Some(argument) if composite::is_variance(known) => {
+            Some(argument) if Variance::of(known).is_some() => {
                 let square = ast::Expr::BinaryOp {
                     left: Box::new(argument.clone()),
                     op: ast::BinaryOperator::Multiply,
                     right: Box::new(argument.clone()),
                 };
                 let sums = [
-                    ("SUM", square),
+                    ("SUM", call_in_place_of(function, KNOWN_AS, [square])),
                     ("SUM", argument.clone()),
-                    ("COUNT", argument),
+                    ("COUNT", argument.clone()),
+                    (known, argument),
                 ];
                 let sums = sums.map(|(name, value)| self.aggregate(variable, name, Some(value)));
                 call_in_place_of(function, &format!("${known}"), sums)
@@ -438,6 +440,8 @@ pub(super) fn resolve(
     let mut columns = input.columns.clone();
     let mut values = Vec::with_capacity(asked.len());
     let mut value_columns = Vec::with_capacity(asked.len());
+    // Numbers the arguments, whose names identify the operator. The parts of a variance stand for it.
+    let mut number = 0;
     for (index, asked) in asked.into_iter().enumerate() {
         let mut of = None;
         if let Some(argument) = &asked.argument {
@@ -446,10 +450,11 @@ pub(super) fn resolve(
             let at = projection.iter().position(|known| *known == typed);
             of = Some(at.unwrap_or_else(|| {
                 projection.push(typed);
-                columns.push(column(&format!("$argument{index}"), field));
+                columns.push(column(&format!("$argument{number}"), field));
                 columns.len() - 1
             }));
         }
+        number += usize::from(Variance::of(asked.function).is_none());
         let field = match (asked.pick, of) {
             (Pick::Aggregate, of) => {
                 let arguments: Vec<LogicalField> =

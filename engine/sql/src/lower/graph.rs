@@ -1,8 +1,10 @@
 //! The vertices and edges of a job graph.
 
+use weir_dataflow::agg::{SQUARED_DISTANCES, Variance};
 use weir_dataflow::schema::decode_schema;
 use weir_dataflow::variant;
 use weir_expr::cast::IMPLICIT_CASTS;
+use weir_expr::functions::WRAPPING;
 use weir_proto::v1::operator::Kind;
 use weir_proto::v1::{self, Partitioning};
 
@@ -53,11 +55,18 @@ pub(crate) fn format_version(nodes: &[Node]) -> u32 {
     };
     let needs_version_5 = |node: &Node| match &node.kind {
         kind if calls_any(kind, &IMPLICIT_CASTS) => true,
-        Kind::GroupAggregate(spec) => spec.empty_result != 0,
+        Kind::WindowAssign(v1::WindowAssign { window, .. })
+        | Kind::WindowAggregate(v1::WindowAggregate { window, .. }) => {
+            window.is_some_and(|window| window.skips_null_times)
+        }
+        // Older task managers emit its rows after the final watermark.
+        Kind::Sort(spec) => spec.order.is_empty(),
+        Kind::WindowRank(spec) => spec.last_by_attribute,
+        Kind::GroupAggregate(spec) => spec.empty_result != 0 || spec.holds_output,
         Kind::ChangelogNormalize(spec) => spec.keeps_all,
-        _ => false,
+        kind => kind.holds_output(),
     };
-    if nodes.iter().any(needs_version_5) {
+    if nodes.iter().any(needs_version_5) || nodes.iter().any(has_newer_arithmetic) {
         5
     } else if nodes.iter().any(needs_version_4) {
         4
@@ -83,6 +92,43 @@ fn has_variant(schema: &[u8]) -> bool {
         let mut fields = schema.fields().iter();
         fields.any(|field| variant::occurs_in(field.data_type()))
     })
+}
+
+/// Older task managers lack the wrapping functions, and refuse the state of variances and of exact floating-point sums.
+fn has_newer_arithmetic(node: &Node) -> bool {
+    let is_variance =
+        |function: &str| function == SQUARED_DISTANCES || Variance::of(function).is_some();
+    let needs_exact_sums = |calls: &[v1::AggregateCall], retracts: bool| {
+        let has_floats = || {
+            let schema = decode_schema(&node.schema);
+            schema.is_ok_and(|schema| {
+                schema
+                    .fields()
+                    .iter()
+                    .any(|field| field.data_type().is_floating())
+            })
+        };
+        calls
+            .iter()
+            .map(|call| call.function.as_str())
+            .any(|function| {
+                is_variance(function)
+                    || (retracts && matches!(function, "SUM" | "AVG") && has_floats())
+            })
+    };
+    calls_any(&node.kind, &[WRAPPING])
+        || match &node.kind {
+            Kind::GroupAggregate(spec) => needs_exact_sums(&spec.aggregates, spec.input_retracts),
+            Kind::WindowAggregate(spec) => needs_exact_sums(&spec.aggregates, spec.input_retracts),
+            Kind::OverAggregate(spec) => {
+                let mut calls = spec.calls.iter().flat_map(|over| &over.call);
+                calls.any(|call| is_variance(&call.function))
+            }
+            Kind::MatchRecognize(spec) => {
+                spec.values.iter().any(|value| is_variance(&value.function))
+            }
+            _ => false,
+        }
 }
 
 /// IGNORE NULLS is a filter of LAG or LEAD, which older task managers would not apply.

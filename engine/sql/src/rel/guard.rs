@@ -54,6 +54,25 @@ pub(crate) fn can_fail(expr: &Expr) -> bool {
     found.unwrap_or(true)
 }
 
+/// Whether an expression has arithmetic whose result may not fit. That is so rare that it can still serve as a guard.
+fn can_overflow(expr: &Expr) -> bool {
+    expr.exists(|node| Ok(is_arithmetic(node))).unwrap_or(true)
+}
+
+/// Whether the node itself fails by an overflow, and in no other way.
+pub(super) fn is_arithmetic(node: &Expr) -> bool {
+    match node {
+        Expr::BinaryExpr(BinaryExpr { op, .. }) => {
+            matches!(op, Operator::Plus | Operator::Minus | Operator::Multiply)
+        }
+        Expr::Negative(_) => true,
+        Expr::ScalarFunction(call) => {
+            ["__plus", "__minus", "__times", "ABS", "ROUND"].contains(&call.name())
+        }
+        _ => false,
+    }
+}
+
 fn literal_text(argument: &Expr) -> Option<&str> {
     argument.as_literal()?.try_as_str()?
 }
@@ -131,7 +150,7 @@ pub(crate) fn split(
             kept.push(condition);
             continue;
         };
-        if !can_fail(plain) {
+        if !can_fail(plain) && !can_overflow(plain) {
             moved.push(rewritten);
             continue;
         }

@@ -113,6 +113,10 @@ impl Table for AggregateTable {
             + self.deleted.memory()
     }
 
+    fn is_cached(&self) -> bool {
+        self.keys.complete
+    }
+
     fn is_full(&self) -> bool {
         self.keys.table.is_full()
     }
@@ -230,8 +234,7 @@ impl AggregateTable {
                 self.origins[slot as usize] = Origin::Written;
             }
             writes.put_with(GROUPS, group, &key, |out| {
-                out.push(VERSION);
-                self.accumulators.encode(slot, out);
+                self.accumulators.encode(slot, out)
             });
         }
     }
