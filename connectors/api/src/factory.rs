@@ -93,6 +93,15 @@ pub trait ConnectorFactory: Sync {
         Vec::new()
     }
 
+    /// Refuses an option that would be ignored although it nearly matches a known one. Only new
+    /// plans are checked, so that stored ones keep running.
+    ///
+    /// # Errors
+    /// The first such option, with the known one.
+    fn check_spelling(&self, _options: &Options) -> Result<()> {
+        Ok(())
+    }
+
     /// One warning for each option that is accepted but has no effect.
     fn warnings(&self, _options: &Options) -> Vec<String> {
         Vec::new()

@@ -416,6 +416,15 @@ impl ConnectorRegistry {
         self.partitioning(connector) == Partitioning::Apart
     }
 
+    /// See [`ConnectorFactory::check_spelling`].
+    ///
+    /// # Errors
+    /// For a misspelled option.
+    pub fn check_spelling(self, connector: &str, options: &Options) -> Result<()> {
+        let factory = self.find(connector);
+        factory.map_or(Ok(()), |factory| factory.check_spelling(options))
+    }
+
     /// One warning for each option of a table that has no effect.
     pub fn warnings(self, connector: &str, options: &Options) -> Vec<String> {
         let factory = self.find(connector);

@@ -75,6 +75,10 @@ impl ConnectorFactory for Kafka {
         Vec::from_iter(security::key_tab(value).map(LocalPath::File))
     }
 
+    fn check_spelling(&self, options: &Options) -> Result<()> {
+        properties::check_spelling(options.keys().map(String::as_str))
+    }
+
     fn warnings(&self, options: &Options) -> Vec<String> {
         properties::warnings(options.keys().map(String::as_str))
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use weir_connectors_api::OptionReader;
 use weir_connectors_api::options::nearest;
-use weir_dataflow::Result;
+use weir_dataflow::{Error, Result};
 
 use super::fetch_policy::FetchOptions;
 use super::security::{self, Security};
@@ -103,6 +103,14 @@ const USED: &[&str] = &[
     "transaction.timeout.ms",
 ];
 
+/// Properties of Java's client that have no effect, and are no misspelling of the ones that they resemble.
+const LOOKALIKES: &[&str] = &[
+    "compression.lz4.level",
+    "metadata.max.idle.ms",
+    "sasl.oauthbearer.jwks.endpoint.url",
+    "socket.connection.setup.timeout.max.ms",
+];
+
 /// Ignoring these would change which records are written, or where.
 const REFUSED: &[(&str, &str)] = &[
     ("interceptor.classes", "Java classes cannot be loaded"),
@@ -145,23 +153,34 @@ impl Properties {
     }
 }
 
-/// One warning for each property in `keys` that has no effect.
-pub fn warnings<'a>(keys: impl Iterator<Item = &'a str>) -> Vec<String> {
-    let known = || {
-        let numbers = CONNECTION.iter().map(|number| number.0);
-        numbers.chain(USED.iter().chain(security::OPTIONS).copied())
-    };
+fn known<'a>() -> impl Iterator<Item = &'a str> {
+    let numbers = CONNECTION.iter().map(|number| number.0);
+    numbers.chain(USED.iter().chain(security::OPTIONS).copied())
+}
+
+/// The names of the properties in `keys` that have no effect.
+fn ignored<'a>(keys: impl Iterator<Item = &'a str>) -> impl Iterator<Item = &'a str> {
     keys.filter_map(|key| key.strip_prefix("properties."))
         .filter(|name| !known().any(|known| known == *name))
-        .map(|name| {
-            let near = nearest(name, known());
-            let hint = near.map(|near| format!("; did you mean 'properties.{near}'?"));
-            format!(
-                "'properties.{name}' has no effect{}",
-                hint.unwrap_or_default()
-            )
-        })
-        .collect()
+}
+
+/// # Errors
+/// For a property in `keys` that nearly matches a known one.
+pub fn check_spelling<'a>(keys: impl Iterator<Item = &'a str>) -> Result<()> {
+    for name in ignored(keys).filter(|name| !LOOKALIKES.contains(name)) {
+        if let Some(near) = nearest(&name.to_lowercase(), known()) {
+            return Err(Error::Config(format!(
+                "unknown option 'properties.{name}'; did you mean 'properties.{near}'?"
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// One warning for each property in `keys` that has no effect.
+pub fn warnings<'a>(keys: impl Iterator<Item = &'a str>) -> Vec<String> {
+    let warning = |name| format!("'properties.{name}' has no effect");
+    ignored(keys).map(warning).collect()
 }
 
 pub fn integer(reader: &OptionReader<'_>, name: &str, least: i64) -> Result<Option<i64>> {
@@ -431,15 +450,27 @@ pub mod tests {
             "properties.linger.ms",
             "properties.sasl.mechanism",
             "properties.flink.partition",
-            "properties.isolation.levl",
+            "properties.metadata.max.idle.ms",
         ];
+        check_spelling(keys.into_iter()).unwrap();
         assert_eq!(
             warnings(keys.into_iter()),
             [
                 "'properties.flink.partition' has no effect",
-                "'properties.isolation.levl' has no effect; did you mean 'properties.isolation.level'?"
+                "'properties.metadata.max.idle.ms' has no effect"
             ]
         );
+    }
+
+    #[test]
+    fn misspelled_property_is_refused() {
+        for key in ["properties.isolation-level", "properties.ISOLATION_LEVEL"] {
+            let error = check_spelling([key].into_iter()).unwrap_err().to_string();
+            assert!(
+                error.contains("did you mean 'properties.isolation.level'?"),
+                "{error}"
+            );
+        }
     }
 
     #[test]

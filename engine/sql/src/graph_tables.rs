@@ -57,6 +57,16 @@ pub fn check_table_paths(
     })
 }
 
+/// Refuses a table option that would be ignored although it nearly matches a known one.
+pub(crate) fn check_spelling(graph: &JobGraph, connectors: ConnectorRegistry) -> Result<()> {
+    let mut built_in = tables(graph).filter(|table| table.jar.is_none());
+    built_in.try_for_each(|table| {
+        connectors
+            .check_spelling(table.connector, table.options)
+            .map_err(|error| SqlError::new(format!("table '{}': {error}", table.name)))
+    })
+}
+
 /// One warning for each table option that has no effect.
 pub(crate) fn warnings(graph: &JobGraph, connectors: ConnectorRegistry) -> BTreeSet<String> {
     let warnings = tables(graph)

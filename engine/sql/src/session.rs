@@ -21,7 +21,7 @@ use crate::budget::{self, Budget};
 use crate::catalog::{Catalog, Path, Relation, SharedCatalog, iceberg, spaces};
 use crate::context::PlanContext;
 use crate::error::{Result, SqlError};
-use crate::options::{SessionOptions, unknown_key};
+use crate::options::{SessionOptions, misspelled_key, unknown_key};
 use crate::plan::job::{with_environment, with_settings};
 use crate::plan::merged::plan_merged;
 use crate::plan::schema::query_schema;
@@ -390,6 +390,9 @@ impl Session {
     }
 
     fn set(&mut self, key: &str, value: &str, location: Location) -> Result<StatementResult> {
+        if let Some(error) = misspelled_key(key) {
+            return Err(error.at_location(location));
+        }
         if let Some(unknown) = unknown_key(key) {
             self.options.remember_unknown(key, value);
             self.warnings.push(format!("SET has no effect: {unknown}"));

@@ -157,18 +157,18 @@ fn an_unknown_setting_is_listed_and_warned_about() {
     let mut session = session();
     run(
         &mut session,
-        "SET 'pipeline.nam' = 'y'; SET 's3.secret-key' = 'z'",
+        "SET 'pipeline.team' = 'y'; SET 's3.secret-key' = 'z'",
     )
     .unwrap();
     assert_eq!(
         session.take_warnings()[0],
-        "SET has no effect: unknown option 'pipeline.nam'; did you mean 'pipeline.name'?"
+        "SET has no effect: unknown option 'pipeline.team'; did you mean 'pipeline.name'?"
     );
     assert_eq!(
         rows(&mut session, "SET"),
-        ["pipeline.nam | y", "s3.secret-key | ******"]
+        ["pipeline.team | y", "s3.secret-key | ******"]
     );
-    run(&mut session, "RESET 'pipeline.nam'; RESET 's3.secret-key'").unwrap();
+    run(&mut session, "RESET 'pipeline.team'; RESET 's3.secret-key'").unwrap();
     assert!(rows(&mut session, "SET").is_empty());
 }
 

@@ -14,7 +14,7 @@ fn listener_prefix_is_accepted_and_ignored_properties_are_reported() {
     let (brokers, topic) = (kafka.address(), "java-properties");
     create_topic(&brokers, topic, 1).unwrap();
     produce(&brokers, topic, 1, [r#"{"id":7}"#.to_owned()].into_iter()).unwrap();
-    let properties = ", 'properties.flink.partition' = '3', 'properties.fetch.max.wait' = '100',
+    let properties = ", 'properties.flink.partition' = '3', 'properties.max.poll.records' = '100',
         'properties.plugin.library.paths' = 'missing.so', 'properties.fetch.max.bytes' = '1',
         'properties.ssl.endpoint.identification.algorithm' = 'HTTPS',
         'sink.transaction-naming-strategy' = 'pooling'";
@@ -30,7 +30,7 @@ fn listener_prefix_is_accepted_and_ignored_properties_are_reported() {
     for warning in [
         "table 't': 'properties.flink.partition' has no effect",
         "'properties.plugin.library.paths' has no effect",
-        "did you mean 'properties.fetch.max.wait.ms'?",
+        "'properties.max.poll.records' has no effect",
     ] {
         assert_eq!(said.err.matches(warning).count(), 1, "{said:?}");
     }

@@ -126,12 +126,12 @@ fn the_sql_client_layers_its_settings_over_those_of_the_cluster() {
 #[test]
 fn settings_that_are_unknown_or_override_a_flag_are_warned_about() {
     let cluster = cluster(&[]);
-    let script = "SET 'parallelism.default' = '2'; SET 'pipeline.nmae' = 'orders';
+    let script = "SET 'parallelism.default' = '2'; SET 'pipeline.team' = 'orders';
         CREATE TABLE dst (n INT) WITH ('connector' = 'blackhole'); INSERT INTO dst VALUES 1;";
     for command in ["run", "sql"] {
         let answer = submit(&cluster, command, script, &["--parallelism", "3"]);
         for part in [
-            "unknown option 'pipeline.nmae'; did you mean 'pipeline.name'?",
+            "SET has no effect: unknown option 'pipeline.team'",
             "warning: the job runs with parallelism 2",
             "--parallelism 3",
         ] {

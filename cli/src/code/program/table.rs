@@ -7,7 +7,7 @@ use weir_common::settings::{CLASSPATHS, JARS, SCHEDULER, TABLE_PARALLELISM};
 use weir_connectors::CONNECTORS;
 use weir_proto::v1;
 use weir_sql::java::JavaResolver;
-use weir_sql::options::unknown_key;
+use weir_sql::options::{misspelled_key, unknown_key};
 use weir_sql::statement::{Explain, ExplainTarget};
 use weir_sql::{
     Session, SessionDefaults, Spanned, SqlError, Statement, StatementResult, parse_script,
@@ -145,10 +145,10 @@ impl TablePlanner {
         // These can change results, so an unsupported value is not ignored.
         for (key, value) in all.iter().filter(|(key, _)| key.starts_with("table.")) {
             match unknown_key(key) {
-                Some(_) => {
+                Some(_) if misspelled_key(key).is_none() => {
                     warnings.push(format!("the setting '{key}' has no effect on a native job"))
                 }
-                None => options.set(key, value)?,
+                _ => options.set(key, value)?,
             }
         }
         let mut session = Session::new(SessionDefaults {

@@ -11,7 +11,7 @@ use super::Jar;
 use crate::budget::Budget;
 use crate::error::{Result, SqlError};
 use crate::java::JavaResolver;
-use crate::options::unknown_key;
+use crate::options::{misspelled_key, unknown_key};
 use crate::properties::Properties;
 use crate::session::{Session, SessionDefaults, StatementResult};
 use crate::statement::{Spanned, Statement};
@@ -102,6 +102,11 @@ pub(super) fn obstacle(
 
 fn plan(mut session: Session, statements: &[Spanned], findings: &Findings) -> Result<()> {
     for spanned in statements {
+        // Flink's planner would ignore the key.
+        if matches!(&spanned.statement, Statement::Set { key, .. } if misspelled_key(key).is_some())
+        {
+            return Ok(());
+        }
         let result = execute(&mut session, spanned);
         let has_mistake = findings.has_mistake.swap(false, Relaxed);
         match (result, &spanned.statement) {

@@ -211,10 +211,12 @@ pub fn unknown_key(key: &str) -> Option<SqlError> {
     entry(key).err()
 }
 
-/// The error for an unknown key that resembles a known one.
+/// The error for an unknown key that is within a few typos of a known one. No key of Flink's is.
 pub fn misspelled_key(key: &str) -> Option<SqlError> {
     let error = entry(key).err()?;
-    nearest_key(key.trim()).map(|_| error)
+    let key = key.trim().to_lowercase();
+    let typos = strsim::damerau_levenshtein(&key, nearest_key(&key)?);
+    (typos <= (key.len() / 5).clamp(1, 4)).then_some(error)
 }
 
 fn nearest_key(key: &str) -> Option<&'static str> {
@@ -352,6 +354,25 @@ mod tests {
             message("foo", "bar")
                 .starts_with("unknown option 'foo'; see docs/reference/settings.md")
         );
+    }
+
+    #[test]
+    fn only_a_few_typos_make_a_key_misspelled() {
+        for key in [
+            "table.local-timezone",
+            "Table.Local_Time_Zone",
+            "execution.checkpoint.interval",
+        ] {
+            assert!(misspelled_key(key).is_some(), "{key}");
+        }
+        for key in [
+            "state.backend.forst.thread.num",
+            "s3.endpoint",
+            "pipeline.owner",
+            "pipeline.name",
+        ] {
+            assert!(misspelled_key(key).is_none(), "{key}");
+        }
     }
 
     #[test]

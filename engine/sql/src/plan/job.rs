@@ -5,6 +5,7 @@ use weir_proto::v1::{self, JobGraph};
 use crate::context::PlanContext;
 use crate::error::{Result, SqlError};
 use crate::explain::advice;
+use crate::graph_tables;
 use crate::lower::{bridge, graph};
 use crate::options::SessionOptions;
 use crate::python::{PythonSettings, functions_of};
@@ -21,6 +22,7 @@ pub(super) fn job(context: &PlanContext<'_>, plan: &PhysicalPlan, name: &str) ->
         warnings: advice::warnings(context, plan),
         ..v1::JobGraph::default()
     };
+    graph_tables::check_spelling(&graph, context.catalog.connectors())?;
     context.class_path.add_environment(&mut graph)?;
     if graph.jars().next().is_none() {
         return with_settings(graph, options, name);
