@@ -287,7 +287,6 @@ impl Reader {
         copied?;
         let rules = ParseRules {
             allow_duplicate_keys: true,
-            allow_trailing_text: false,
             lossless: self.rules.lossless,
         };
         let value = variant::parse(&String::from_utf8_lossy(&json), rules).map_err(|error| {

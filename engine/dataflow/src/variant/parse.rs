@@ -16,8 +16,6 @@ const MAX_DECIMAL_DIGITS: usize = 38;
 pub struct ParseRules {
     /// The last of several fields with one name counts.
     pub allow_duplicate_keys: bool,
-    /// Whatever follows the first value is ignored.
-    pub allow_trailing_text: bool,
     /// A number that would be rounded is an error.
     pub lossless: bool,
 }
@@ -45,12 +43,11 @@ pub enum ParseError {
 /// # Errors
 /// If the text is not valid JSON, or breaks a rule.
 pub fn parse(text: &str, rules: ParseRules) -> Result<String, ParseError> {
-    let mut values = serde_json::Deserializer::from_str(text).into_iter::<IgnoredAny>();
-    values.next().ok_or(ParseError::Empty)??;
-    let (json, trailing) = text.split_at(values.byte_offset());
-    if !rules.allow_trailing_text && !trailing.trim_ascii().is_empty() {
-        serde_json::from_str::<IgnoredAny>(text)?;
+    let json = text.trim_ascii();
+    if json.is_empty() {
+        return Err(ParseError::Empty);
     }
+    serde_json::from_str::<IgnoredAny>(text)?;
     let mut out = String::with_capacity(json.len());
     Reader { rest: json, rules }.value(&mut out, 0)?;
     Ok(out)
@@ -237,7 +234,6 @@ mod tests {
 
     const STRICT: ParseRules = ParseRules {
         allow_duplicate_keys: false,
-        allow_trailing_text: false,
         lossless: true,
     };
 

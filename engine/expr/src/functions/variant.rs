@@ -45,7 +45,6 @@ fn parse(call: &Call, null_on_error: bool) -> Result<ArrayRef> {
         let text = texts.get(row)?;
         let rules = ParseRules {
             allow_duplicate_keys: duplicates.map_or(Some(false), |allowed| allowed.get(row))?,
-            allow_trailing_text: true,
             lossless: false,
         };
         match variant::parse(text, rules) {
