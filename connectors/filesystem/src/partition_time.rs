@@ -8,7 +8,7 @@ use arrow::datatypes::Schema;
 use weir_connectors_api::OptionReader;
 use weir_connectors_api::columns::partition_place;
 use weir_dataflow::{Error, Result};
-use weir_expr::{Zone, is_time_pattern, local_time_ms};
+use weir_expr::{Zone, check_time_pattern, local_time_ms};
 
 use super::partition::unescape;
 
@@ -39,9 +39,12 @@ impl PartitionTime {
             return Err(options.invalid(kind, other, expected));
         }
         let formatter = options.text(FORMATTER);
-        if let Some(wrong) = formatter.filter(|formatter| !is_time_pattern(formatter)) {
-            let expected = "a pattern of Java's DateTimeFormatter such as 'yyyy-MM-dd'";
-            return Err(options.invalid(FORMATTER, wrong, expected));
+        if let Some(pattern) = formatter
+            && let Err(error) = check_time_pattern(pattern)
+        {
+            let expected =
+                format!("a pattern of Java's DateTimeFormatter such as 'yyyy-MM-dd': {error}");
+            return Err(options.invalid(FORMATTER, pattern, &expected));
         }
         let zone = options.text(ZONE).unwrap_or("UTC");
         let triggers = &["process-time", "partition-time"];

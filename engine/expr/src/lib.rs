@@ -30,16 +30,23 @@ pub use exec::risks::{Risk, RiskyCall, risky_calls};
 pub use exec::{can_fail, is_volatile};
 pub use filter::filter_rows;
 pub use size::bytes as column_bytes;
+pub use value::pattern_mistakes::PatternError;
 pub use value::zone::Zone;
+
+use value::pattern::Pattern;
+use value::pattern_mistakes::Usage;
 
 /// Whether `table.local-time-zone` can have the value: "UTC", "Europe/Berlin", "GMT+08:00".
 pub fn is_time_zone(name: &str) -> bool {
     value::zone::Zone::parse(name).is_some()
 }
 
-/// Whether it is a pattern of Java's `DateTimeFormatter`.
-pub fn is_time_pattern(pattern: &str) -> bool {
-    value::pattern::Pattern::compile(pattern).is_some()
+/// Checks a date pattern for [`local_time_ms`] and [`instant_ms`].
+///
+/// # Errors
+/// If it is invalid, or has a mistake such as `YYYY` for the year.
+pub fn check_time_pattern(pattern: &str) -> Result<(), PatternError> {
+    Pattern::compile(pattern, Usage::Read).map(drop)
 }
 
 /// The local time that a text names, in milliseconds since 1970-01-01 00:00:00 on the same clocks. Without a pattern of Java's `DateTimeFormatter`
@@ -47,13 +54,21 @@ pub fn is_time_pattern(pattern: &str) -> bool {
 pub fn local_time_ms(text: &str, pattern: Option<&str>) -> Option<i64> {
     let point = match pattern {
         None => value::calendar::parse_timestamp(text)?,
-        Some(pattern) => value::pattern::Pattern::compile(pattern)?.read(text).ok()?,
+        Some(pattern) => {
+            Pattern::compile(pattern, Usage::Read)
+                .ok()?
+                .read(text)
+                .ok()?
+                .point
+        }
     };
     Some(point.millis())
 }
 
 /// The instant that a text names by a pattern of Java's `SimpleDateFormat`, in milliseconds since the epoch. A text without a zone is in UTC.
 pub fn instant_ms(text: &str, pattern: &str) -> Option<i64> {
-    let start = value::pattern::Pattern::compile(pattern)?.read_start(text)?;
+    let start = Pattern::compile(pattern, Usage::Read)
+        .ok()?
+        .read_start(text)?;
     Some(start.point.minus(start.offset.unwrap_or(0)).millis())
 }

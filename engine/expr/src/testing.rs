@@ -217,6 +217,15 @@ pub fn batch(args: &[Arg]) -> RecordBatch {
 
 /// Coerces, compiles, encodes, decodes and evaluates; the result as CAST(... AS STRING) gives it, and its type.
 pub fn run(expr: Expr, args: &[Arg]) -> Result<(String, LogicalType), String> {
+    let schema = DFSchema::try_from(batch(args).schema().as_ref().clone()).unwrap();
+    let coerced = Coercer::default().expr(expr.clone(), &schema);
+    let checked = coerced.and_then(|coerced| functions::check_constants(&coerced, &schema));
+    checked.map_err(|error| error.to_string())?;
+    run_unchecked(expr, args)
+}
+
+/// Like [`run`] for a stored plan, whose constants were not checked.
+pub fn run_unchecked(expr: Expr, args: &[Arg]) -> Result<(String, LogicalType), String> {
     let batch = batch(args);
     let schema = DFSchema::try_from(batch.schema().as_ref().clone()).unwrap();
     let coerce = |expr| Coercer::default().expr(expr, &schema);

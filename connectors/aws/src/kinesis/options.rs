@@ -7,7 +7,7 @@ use chrono::DateTime;
 use weir_connectors_api::OptionReader;
 use weir_connectors_support::aws::{AwsOptions, max_concurrency};
 use weir_dataflow::{Error, Result};
-use weir_expr::{instant_ms, is_time_pattern};
+use weir_expr::{check_time_pattern, instant_ms};
 
 use super::frontier::Position;
 use super::legacy;
@@ -185,8 +185,11 @@ fn start(reader: &OptionReader<'_>) -> Result<Start> {
                 reader.required("source.init.timestamp")?;
                 return Ok(Start::Latest);
             };
-            if let Some((key, format)) = format.filter(|(_, format)| !is_time_pattern(format)) {
-                return Err(reader.invalid(key, format, "a pattern such as 'yyyy-MM-dd HH:mm:ss'"));
+            if let Some((key, format)) = format
+                && let Err(error) = check_time_pattern(format)
+            {
+                let expected = format!("a pattern such as 'yyyy-MM-dd HH:mm:ss': {error}");
+                return Err(reader.invalid(key, format, &expected));
             }
             let format = format.map_or(ISO_8601, |(_, format)| format);
             timestamp_ms(text, format)

@@ -153,6 +153,10 @@ impl Coercer {
         ) {
             check_order(name, &returns)?;
         }
+        // The seconds since 1970 do not depend on the zone.
+        let unit = arguments.first().and_then(Argument::text);
+        let is_epoch =
+            name == "EXTRACT" && unit.is_some_and(|unit| unit.eq_ignore_ascii_case("EPOCH"));
         let args = args
             .into_iter()
             .zip(&params)
@@ -164,7 +168,13 @@ impl Coercer {
                 }
                 _ => self.cast_to(arg, param, schema),
             })
-            .map(|arg| self.local(name, arg?, schema))
+            .map(|arg| {
+                if is_epoch {
+                    arg
+                } else {
+                    self.local(name, arg?, schema)
+                }
+            })
             .collect::<Result<Vec<_>>>()?;
         match name {
             "COALESCE" | "IFNULL" if may_repeat && !args.iter().skip(1).all(is_at_hand) => {

@@ -151,6 +151,7 @@ pub(crate) fn call(
     mut arguments: Vec<Expr>,
     result: DataType,
 ) -> Expr {
+    super::stored_constants::migrate(function.sql_name(), &mut arguments);
     match (function.sql_name(), arguments.as_slice()) {
         ("COALESCE" | "IFNULL", [_, others @ ..]) if others.iter().any(can_fail) => {
             return Node::create(Kind::Coalesce, arguments, result);

@@ -10,6 +10,7 @@ pub(crate) mod float;
 mod guard;
 pub(crate) mod risks;
 mod sql_text;
+mod stored_constants;
 #[cfg(test)]
 mod tests;
 

@@ -1,6 +1,5 @@
 //! The calls that a warning can name as failing on some rows. [`super::can_fail`] must err on the safe side, and this must not.
 
-use arrow::datatypes::DataType;
 use datafusion_common::ScalarValue;
 use datafusion_physical_expr::expressions::{BinaryExpr, CastExpr, Column};
 
@@ -83,14 +82,15 @@ fn risk(node: &Node) -> Option<Risk> {
         "JSON_VALUE" | "JSON_QUERY" | "JSON_EXISTS" if says_error => {
             return Some(Risk::ErrorClause);
         }
-        "JSON_VALUE" => return (node.data_type != DataType::Utf8).then_some(Risk::Conversion),
+        // These fail only far outside the range of ordinary values.
+        "TIMESTAMPADD" | "TIMESTAMPDIFF" | "__difference" | "TO_TIMESTAMP_LTZ" => false,
         "JSON_ARRAY" | "__percentile" => false,
         "MAP" => varies(0, 2),
         "JSON_OBJECT" => varies(1, 2),
         "LPAD" | "RPAD" | "REPEAT" => varies(1, usize::MAX),
         "RAND_INTEGER" => varies(arguments.len().saturating_sub(1), 1),
         "STR_TO_MAP" => varies(1, 1),
-        "INSTR" | "__like" => varies(2, 1),
+        "__like" => varies(2, 1),
         _ => true,
     };
     is_risky.then_some(Risk::Argument)

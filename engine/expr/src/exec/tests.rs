@@ -130,7 +130,7 @@ fn json_is_limited_in_depth_and_in_work() {
         ("JSON_QUERY", args![fraction.as_str(), "$"], &fraction),
         ("JSON_EXISTS", args![objects.as_str(), "$..b"], "TRUE"),
         ("JSON_EXISTS", args![deepest, "$..*..*..*..*"], "ERROR"),
-        ("JSON_EXISTS", args!["[1]", filters.as_str()], "FALSE"),
+        ("JSON_EXISTS", args!["[1]", filters.as_str()], "ERROR"),
     ]);
 }
 
@@ -146,7 +146,7 @@ fn patterns_are_limited_in_depth_and_in_work() {
         ("REGEXP", args!["a", classes.as_str()], "ERROR"),
         ("REGEXP", args![text.as_str(), r"(a|aa)+\1b"], "ERROR"),
         ("__like", args![long_text.as_str(), like.as_str()], "ERROR"),
-        ("TO_DATE", args!["a", classes.as_str()], "NULL"),
+        ("TO_DATE", args!["a", classes.as_str()], "ERROR"),
     ]);
     assert_eq!(crate::type_text::parse(&"ARRAY<".repeat(100_000)), None);
 }

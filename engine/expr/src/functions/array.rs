@@ -400,7 +400,7 @@ fn keep(call: &Call, wanted: bool) -> Result<ArrayRef> {
     })
 }
 
-/// NULL elements do not count. As with Java's operators, nothing is greater or less than NaN.
+/// NULL elements do not count. NaN is the largest value.
 fn extreme(call: &Call, largest: bool) -> Result<ArrayRef> {
     if matches!(call.data_type(0)?, DataType::Null) {
         return Ok(new_null_array(&call.returns, call.rows));
@@ -414,7 +414,12 @@ fn extreme(call: &Call, largest: bool) -> Result<ArrayRef> {
         Ordering::Less
     };
     let beats = |next: usize, best: usize| match &floats {
-        Some(floats) => floats.value(next).partial_cmp(&floats.value(best)) == Some(wanted),
+        Some(floats) => {
+            let (next, best) = (floats.value(next), floats.value(best));
+            next.partial_cmp(&best)
+                .unwrap_or_else(|| next.is_nan().cmp(&best.is_nan()))
+                == wanted
+        }
         None => pool.row(next).cmp(&pool.row(best)) == wanted,
     };
     let places: UInt32Array = (0..call.rows)

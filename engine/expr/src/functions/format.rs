@@ -1,29 +1,31 @@
 //! Dates and times from and to texts: DATE_FORMAT, TO_DATE, TO_TIMESTAMP, FROM_UNIXTIME and their like. A text that can't be read is NULL.
 
-use std::borrow::Cow;
 use std::cell::RefCell;
 use std::num::NonZeroUsize;
 use std::rc::Rc;
 
-use arrow::array::{Array, ArrayRef, StringBuilder};
-use arrow::datatypes::{DataType, Date32Type, Float64Type, Int32Type, Int64Type};
+use arrow::array::{Array, ArrayRef, AsArray, StringBuilder};
+use arrow::compute::cast;
+use arrow::datatypes::{DataType, Date32Type, Decimal128Type, Float64Type, Int64Type};
 use arrow::datatypes::{TimeUnit, TimestampMillisecondType};
-use datafusion_common::{DataFusionError, Result, exec_datafusion_err, plan_err};
+use datafusion_common::{Result, exec_datafusion_err, exec_err};
 use lru::LruCache;
 use weir_dataflow::types::LogicalType;
 
-use super::call::{Call, Text, numbers, texts};
+use super::call::{Call, Numbers, numbers, try_numbers, try_texts};
 use super::function::Function;
 use super::params::{Argument, Param, Returns};
+use super::parsed::Parsed;
 use super::string::is_string;
-use crate::cast::temporal::{from_points, points};
+use super::temporal::try_points;
+use crate::cast::temporal::points;
 use crate::coerce::types::STRING;
 use crate::error::shortened;
-use crate::value::calendar::{self, Point};
-use crate::value::pattern::{PATTERN_BYTES, Pattern};
-use crate::value::pattern_read::Unreadable;
+use crate::value::calendar::{self, NANOS_PER_DAY, Point};
+use crate::value::pattern::{Dialect, Pattern};
+use crate::value::pattern_mistakes::Usage;
+use crate::value::pattern_read::{Reading, Unreadable};
 use crate::value::zone::Zone;
-use crate::value::zone_names::short_name;
 
 use LogicalType as T;
 
@@ -35,18 +37,17 @@ const DEFAULT: &str = "yyyy-MM-dd HH:mm:ss";
 
 pub(super) fn functions() -> Vec<Function> {
     vec![
-        Function::new(
-            "DATE_FORMAT",
-            FORMAT,
-            Returns::Rule(|it| formatted(it, false)),
-            date_format,
-        ),
-        Function::new("TO_DATE", ONE_OR_TWO, T::Date, to_date).optional(1),
-        Function::new("TO_TIMESTAMP", ONE_OR_TWO, T::Timestamp(3), to_timestamp).optional(1),
+        Function::new("DATE_FORMAT", FORMAT, STRING, date_format).parsing(&[1]),
+        Function::new("TO_DATE", ONE_OR_TWO, T::Date, to_date)
+            .optional(1)
+            .parsing(&[1]),
+        Function::new("TO_TIMESTAMP", ONE_OR_TWO, T::Timestamp(3), to_timestamp)
+            .optional(1)
+            .parsing(&[1]),
         Function::new("__read_timestamp", ONE_OR_TWO, T::Timestamp(3), |call| {
-            let (text, pattern) = (call.text(0)?, compile(call.literal(1)?));
-            from_points(call.rows, &T::Timestamp(3), |row| {
-                Some(pattern.as_ref()?.read_start(text.get(row)?)?.point)
+            let (text, pattern) = (call.text(0)?, compile(call.literal(1)?, Usage::Read)?);
+            try_points(call, |row| {
+                Some(Ok(pattern.read_start(text.get(row)?)?.point))
             })
         }),
         Function::new(
@@ -55,17 +56,17 @@ pub(super) fn functions() -> Vec<Function> {
             Returns::Rule(ltz_result),
             to_timestamp_ltz,
         )
-        .optional(2),
+        .optional(2)
+        .parsing(&[1, 2])
+        .fallible(),
         // The third argument is the session time zone.
-        Function::new(
-            "FROM_UNIXTIME",
-            UNIX,
-            Returns::Rule(|it| formatted(it, true)),
-            from_unixtime,
-        )
-        .optional(2),
-        Function::new("UNIX_TIMESTAMP", THREE, T::BigInt, unix_timestamp).optional(3),
-        Function::new("CONVERT_TZ", THREE, STRING, convert_tz),
+        Function::new("FROM_UNIXTIME", UNIX, STRING, from_unixtime)
+            .optional(2)
+            .parsing(&[1, 2]),
+        Function::new("UNIX_TIMESTAMP", THREE, T::BigInt, unix_timestamp)
+            .optional(3)
+            .parsing(&[1, 2]),
+        Function::new("CONVERT_TZ", THREE, STRING, convert_tz).parsing(&[1, 2]),
     ]
 }
 
@@ -75,81 +76,49 @@ const CACHED: NonZeroUsize = match NonZeroUsize::new(64) {
 };
 
 thread_local! {
-    static PATTERNS: RefCell<LruCache<String, Option<Rc<Pattern>>>> =
+    static PATTERNS: RefCell<LruCache<String, (Usage, Rc<Pattern>)>> =
         RefCell::new(LruCache::new(CACHED));
 }
 
 /// The compiled pattern; kept for later calls on this thread.
-fn compile(pattern: &str) -> Option<Rc<Pattern>> {
-    (pattern.len() <= PATTERN_BYTES).then_some(())?;
+fn compile(source: &str, usage: Usage) -> Result<Rc<Pattern>> {
     PATTERNS.with_borrow_mut(|patterns| {
-        if let Some(known) = patterns.get(pattern) {
-            return known.clone();
+        if let Some((_, known)) = patterns.get(source).filter(|known| known.0 == usage) {
+            return Ok(Rc::clone(known));
         }
-        let compiled = Pattern::compile(pattern).map(Rc::new);
-        patterns.put(pattern.to_owned(), compiled.clone());
-        compiled
+        let compiled = Pattern::compile(source, usage).map_err(|error| {
+            exec_datafusion_err!("invalid date pattern '{}': {error}", shortened(source))
+        })?;
+        let compiled = Rc::new(compiled);
+        patterns.put(source.to_owned(), (usage, Rc::clone(&compiled)));
+        Ok(compiled)
     })
 }
 
-/// The pattern of each row; a literal one must be right.
-enum Patterns<'a> {
-    One(Option<Rc<Pattern>>),
-    Many(Text<'a>),
+/// The second argument.
+fn patterns(call: &Call, usage: Usage) -> Result<Parsed<'_, Rc<Pattern>>> {
+    Parsed::text_or(call.optional_text(1)?, DEFAULT, move |source| {
+        compile(source, usage)
+    })
 }
 
-impl<'a> Patterns<'a> {
-    fn new(text: Option<Text<'a>>, default: &str, zoned: bool) -> Result<Self> {
-        let patterns = Self::to_read(text, default);
-        if let Self::One(pattern) = &patterns
-            && let Some(source) = text.and_then(|text| text.get(0))
-            && pattern
-                .as_ref()
-                .is_none_or(|pattern| !pattern.is_writable(zoned))
-        {
-            return Err(unwritable(source));
-        }
-        Ok(patterns)
-    }
-
-    /// For reading texts, where what is no pattern only never fits.
-    fn to_read(text: Option<Text<'a>>, default: &str) -> Self {
-        let source = match &text {
-            None => Some(default),
-            Some(text) if text.constant => text.get(0),
-            Some(text) => return Self::Many(*text),
-        };
-        Self::One(source.and_then(compile))
-    }
-
-    #[inline]
-    fn get(&self, row: usize) -> Option<Cow<'_, Rc<Pattern>>> {
-        match self {
-            Self::One(pattern) => pattern.as_ref().map(Cow::Borrowed),
-            Self::Many(text) => compile(text.get(row)?).map(Cow::Owned),
-        }
-    }
-}
-
-fn unwritable(pattern: &str) -> DataFusionError {
-    let pattern = shortened(pattern);
-    exec_datafusion_err!("invalid or unsupported date/time format pattern '{pattern}'")
-}
-
-/// STRING, unless the pattern is a literal that could never be written.
-fn formatted(arguments: &[Argument], zoned: bool) -> Result<LogicalType> {
-    match arguments.get(1).and_then(Argument::text) {
-        Some(source) if compile(source).is_none_or(|pattern| !pattern.is_writable(zoned)) => {
-            Err(unwritable(source))
-        }
-        _ => Ok(STRING),
-    }
+/// UTC if the argument is missing.
+fn zones(call: &Call, index: usize) -> Result<Parsed<'_, Zone>> {
+    Parsed::text_or(call.optional_text(index)?, "UTC", |name| {
+        Zone::parse_abbreviated(name).ok_or_else(|| {
+            exec_datafusion_err!(
+                "unknown time zone '{}'; use a name such as 'Europe/Berlin', or an offset such as \
+                 '+02:00'",
+                shortened(name)
+            )
+        })
+    })
 }
 
 fn date_format(call: &Call) -> Result<ArrayRef> {
-    let patterns = Patterns::new(Some(call.text(1)?), DEFAULT, false)?;
+    let patterns = patterns(call, Usage::Write(Dialect::Formatter))?;
     let (array, constant) = call.raw(0)?;
-    if let (Patterns::One(Some(pattern)), DataType::Timestamp(TimeUnit::Millisecond, _), false) =
+    if let (Parsed::Constant(Some(pattern)), DataType::Timestamp(TimeUnit::Millisecond, _), false) =
         (&patterns, array.data_type(), constant)
         && let Some(granule) = pattern.granule().map(|nanos| nanos / 1_000_000)
         && granule > 0
@@ -158,10 +127,12 @@ fn date_format(call: &Call) -> Result<ArrayRef> {
     }
     let array = call.array(0)?;
     let read = points(array.as_ref())?;
-    texts(call.rows, |row, out| {
-        let (point, pattern) = (read(row)?, patterns.get(row)?);
-        pattern.write(out, point);
-        Some(())
+    try_texts(call.rows, |row, out| {
+        let point = read(row)?;
+        patterns.with(row, |pattern| {
+            pattern.write(out, point);
+            Some(Ok(()))
+        })
     })
 }
 
@@ -187,42 +158,43 @@ fn format_granules(call: &Call, pattern: &Pattern, granule: i64) -> Result<Array
     Ok(std::sync::Arc::new(builder.finish()))
 }
 
-/// The default form; with a pattern first the pattern, and that only if it does not fit.
-fn read_text(text: &str, pattern: Option<&Pattern>) -> Option<Point> {
-    match pattern.map(|pattern| pattern.read(text)) {
-        Some(Ok(point)) => Some(point),
-        Some(Err(Unreadable::NoSuchDay)) => None,
-        Some(Err(Unreadable::Mismatch)) | None => calendar::parse_timestamp(text.trim()),
+/// By the pattern, if the call has one. A text that does not follow it may have the default form.
+fn read_text(call: &Call, text: &str, pattern: &Pattern) -> Option<Reading> {
+    match (call.len() > 1).then(|| pattern.read(text)) {
+        Some(Ok(reading)) => Some(reading),
+        Some(Err(Unreadable::Impossible)) => None,
+        Some(Err(Unreadable::Mismatch)) | None => {
+            calendar::parse_timestamp(text.trim()).map(Reading::from)
+        }
     }
 }
 
+/// The day in UTC, if the pattern has an offset.
 fn to_date(call: &Call) -> Result<ArrayRef> {
-    let text = call.text(0)?;
-    let patterns = Patterns::to_read(call.optional_text(1)?, "yyyy-MM-dd");
-    let plain = call.len() == 1;
-    numbers::<Date32Type>(call.rows, |row| {
+    let (text, patterns) = (call.text(0)?, patterns(call, Usage::Read)?);
+    try_numbers::<Date32Type>(call.rows, |row| {
         let text = text.get(row)?;
-        let day = if plain {
-            calendar::parse_date(text.trim().split(' ').next()?)?
-        } else {
-            let start = patterns.get(row)?.read_start(text)?;
-            start.point.minus(start.offset.unwrap_or(0)).day
-        };
-        i32::try_from(day).ok()
+        patterns.with(row, |pattern| {
+            let day = if call.len() == 1 {
+                calendar::parse_date(text.trim().split(' ').next()?)?
+            } else {
+                let reading = pattern.read_start(text)?;
+                let offset = reading.offset.filter(|_| pattern.has_offset());
+                reading.point.minus(offset.unwrap_or(0)).day
+            };
+            i32::try_from(day).ok().map(Ok)
+        })
     })
 }
 
+/// The time as it is written, whatever offset the text has.
 fn to_timestamp(call: &Call) -> Result<ArrayRef> {
-    let text = call.text(0)?;
-    let patterns = Patterns::to_read(call.optional_text(1)?, DEFAULT);
-    let plain = call.len() == 1;
-    from_points(call.rows, &T::Timestamp(3), |row| {
+    let (text, patterns) = (call.text(0)?, patterns(call, Usage::Read)?);
+    try_points(call, |row| {
         let text = text.get(row)?;
-        if plain {
-            read_text(text, None)
-        } else {
-            read_text(text, Some(&*patterns.get(row)?))
-        }
+        patterns.with(row, |pattern| {
+            Some(Ok(read_text(call, text, pattern)?.point))
+        })
     })
 }
 
@@ -235,142 +207,168 @@ fn ltz_result(arguments: &[Argument]) -> Result<LogicalType> {
         let digits = pattern.len() - pattern.trim_end_matches('S').len();
         return Ok(T::TimestampLtz(digits.clamp(3, 9) as u8));
     }
-    match arguments.get(1).map(|precision| precision.integer()) {
-        None | Some(None) => Ok(T::TimestampLtz(3)),
-        Some(Some(precision @ 0..=9)) => Ok(T::TimestampLtz(precision.max(3) as u8)),
-        Some(Some(other)) => {
-            plan_err!("TO_TIMESTAMP_LTZ takes a precision from 0 to 9, not {other}")
-        }
-    }
+    let precision = arguments.get(1).and_then(Argument::integer).unwrap_or(3);
+    Ok(T::TimestampLtz(precision.clamp(3, 9) as u8))
 }
 
 fn to_timestamp_ltz(call: &Call) -> Result<ArrayRef> {
     if is_string(call.data_type(0)?) {
         return text_to_ltz(call);
     }
-    let precision = match call.len() {
-        1 => None,
-        _ => Some(arrow::compute::cast(&call.array(1)?, &DataType::Int32)?),
-    };
-    // Units in a second.
-    let scale = |row: usize| match &precision {
-        None => Some(1000),
-        Some(array) => {
-            let array = arrow::array::AsArray::as_primitive::<Int32Type>(array);
-            let digits = array.is_valid(row).then(|| array.value(row))?;
-            10i64.checked_pow(u32::try_from(digits).ok()?)
-        }
-    };
-    let target = ltz_target(call);
-    if matches!(call.data_type(0)?, DataType::Float32 | DataType::Float64) {
-        let doubles = arrow::compute::cast(&call.array(0)?, &DataType::Float64)?;
-        let doubles = arrow::array::AsArray::as_primitive::<Float64Type>(&doubles);
-        return from_points(call.rows, &target, |row| {
-            let value = doubles.is_valid(row).then(|| doubles.value(row))?;
-            // Flink has milliseconds of a floating point number, of an integer what its precision says.
-            let millis = value * 1000.0 / scale(row)? as f64;
-            Some(Point::from_units(millis as i64, 1000)).filter(has_four_digits)
-        });
-    }
-    let longs = arrow::compute::cast(&call.array(0)?, &DataType::Int64)?;
-    let longs = arrow::array::AsArray::as_primitive::<Int64Type>(&longs);
-    from_points(call.rows, &target, |row| {
-        let value = longs.is_valid(row).then(|| longs.value(row))?;
-        Some(Point::from_units(value, scale(row)?)).filter(has_four_digits)
+    let units = unit_nanos(call)?;
+    let epochs = epochs(call.array(0)?)?;
+    let years = calendar::days(0, 1, 1)..calendar::days(10_000, 1, 1);
+    try_points(call, |row| {
+        units.with(row, |unit| {
+            let point = epochs(row, *unit)?.filter(|point| years.contains(&point.day));
+            Some(point.ok_or_else(|| {
+                exec_datafusion_err!(
+                    "the time is not in the years 0 to 9999; the precision must be 0 for seconds, \
+                     3 for milliseconds and 6 for microseconds"
+                )
+            }))
+        })
     })
 }
 
-fn ltz_target(call: &Call) -> LogicalType {
-    match call.returns {
-        DataType::Timestamp(TimeUnit::Microsecond, _) => T::TimestampLtz(6),
-        DataType::Timestamp(TimeUnit::Nanosecond, _) => T::TimestampLtz(9),
-        _ => T::TimestampLtz(3),
+/// The nanoseconds of the unit that the precision in the second argument names.
+fn unit_nanos(call: &Call) -> Result<Parsed<'_, i64>> {
+    if call.len() == 1 {
+        return Ok(Parsed::Constant(Some(1_000_000)));
     }
+    let (precisions, constant) = call.raw(1)?;
+    if !precisions.data_type().is_numeric() && !precisions.data_type().is_null() {
+        return exec_err!("TO_TIMESTAMP_LTZ of a number takes a precision, not a pattern");
+    }
+    let precisions = cast(precisions, &DataType::Int64)?;
+    Parsed::new(constant, move |row| {
+        let array = precisions.as_primitive::<Int64Type>();
+        Some(match (Numbers { array, constant }).get(row)? {
+            digits @ 0..=9 => Ok(10i64.pow(9 - digits as u32)),
+            other => exec_err!("TO_TIMESTAMP_LTZ takes a precision from 0 to 9, not {other}"),
+        })
+    })
 }
 
-/// Whether the year is one from 0 to 9999; of milliseconds taken for seconds it is not.
-fn has_four_digits(point: &Point) -> bool {
-    (calendar::days(0, 1, 1)..calendar::days(10_000, 1, 1)).contains(&point.day)
+/// Reads a row as a count of units, each of so many nanoseconds. `Some(None)` if that is no point.
+type Epochs = Box<dyn Fn(usize, i64) -> Option<Option<Point>>>;
+
+fn epochs(counts: ArrayRef) -> Result<Epochs> {
+    fn point(nanos: i128) -> Option<Point> {
+        Some(Point {
+            day: nanos.div_euclid(NANOS_PER_DAY.into()).try_into().ok()?,
+            nanos: nanos.rem_euclid(NANOS_PER_DAY.into()) as i64,
+        })
+    }
+    Ok(match *counts.data_type() {
+        DataType::Float32 | DataType::Float64 => {
+            let counts = cast(&counts, &DataType::Float64)?
+                .as_primitive::<Float64Type>()
+                .clone();
+            Box::new(move |row, unit| {
+                let count = counts.is_valid(row).then(|| counts.value(row))?;
+                // Digits below a microsecond are only the error of the binary fraction.
+                let micros = (count.fract() * unit as f64 / 1000.0).round() as i128;
+                let nanos = (count as i128).saturating_mul(unit.into());
+                Some(point(nanos.saturating_add(micros * 1000)).filter(|_| count.is_finite()))
+            })
+        }
+        DataType::Decimal128(_, scale) => {
+            let counts = counts.as_primitive::<Decimal128Type>().clone();
+            let one = 10i128.pow(scale.unsigned_abs().into());
+            Box::new(move |row, unit| {
+                let count = counts.is_valid(row).then(|| counts.value(row))?;
+                let unit = i128::from(unit);
+                Some(if one >= unit {
+                    point(count.div_euclid(one / unit))
+                } else {
+                    count.checked_mul(unit / one).and_then(point)
+                })
+            })
+        }
+        _ => {
+            let counts = cast(&counts, &DataType::Int64)?
+                .as_primitive::<Int64Type>()
+                .clone();
+            Box::new(move |row, unit| {
+                let count = counts.is_valid(row).then(|| counts.value(row))?;
+                Some(Some(Point::from_units(count, 1_000_000_000 / unit)))
+            })
+        }
+    })
 }
 
 /// TO_TIMESTAMP_LTZ(text[, pattern[, zone]])
 fn text_to_ltz(call: &Call) -> Result<ArrayRef> {
-    let text = call.text(0)?;
-    let patterns = Patterns::to_read(call.optional_text(1)?, "yyyy-MM-dd HH:mm:ss.SSS");
-    let zones = call.optional_text(2)?;
-    let plain = call.len() == 1;
-    from_points(call.rows, &ltz_target(call), |row| {
-        let text = text.get(row)?;
-        let point = if plain {
-            read_text(text, None)?
-        } else {
-            read_text(text, Some(&*patterns.get(row)?))?
-        };
-        let zone = match &zones {
-            None => Zone::Utc,
-            Some(zones) => Zone::parse(zones.get(row)?)?,
-        };
-        Some(zone.instant(point))
-    })
-}
-
-fn session_zone(text: Option<Text<'_>>) -> Result<Zone> {
-    match text.and_then(|text| text.get(0)) {
-        Some(name) => super::cast::zone(name),
-        None => Ok(Zone::Utc),
+    if call.len() > 1 && !is_string(call.data_type(1)?) {
+        return exec_err!(
+            "TO_TIMESTAMP_LTZ of a string takes a pattern; CAST a Unix time to BIGINT"
+        );
     }
+    let (text, patterns, zones) = (call.text(0)?, patterns(call, Usage::Read)?, zones(call, 2)?);
+    try_points(call, |row| {
+        let text = text.get(row)?;
+        zones.with(row, |zone| {
+            patterns.with(row, |pattern| {
+                let reading = read_text(call, text, pattern)?;
+                Some(Ok(reading.instant(*zone, zone.instant(reading.point))))
+            })
+        })
+    })
 }
 
 fn from_unixtime(call: &Call) -> Result<ArrayRef> {
     let seconds = call.primitive::<Int64Type>(0)?;
-    let patterns = Patterns::new(call.optional_text(1)?, DEFAULT, true)?;
-    let zone = session_zone(call.optional_text(2)?)?;
-    texts(call.rows, |row, out| {
-        let is_checked = matches!(patterns, Patterns::One(_));
-        let pattern = patterns
-            .get(row)
-            .filter(|it| is_checked || it.is_writable(true))?;
+    let (patterns, zones) = (
+        patterns(call, Usage::Write(Dialect::Simple))?,
+        zones(call, 2)?,
+    );
+    try_texts(call.rows, |row, out| {
         let utc = Point::from_units(seconds.get(row)?, 1);
-        pattern.write_zoned(out, utc, zone);
-        Some(())
+        zones.with(row, |zone| {
+            patterns.with(row, |pattern| {
+                pattern.write_zoned(out, utc, *zone);
+                Some(Ok(()))
+            })
+        })
     })
 }
 
-/// The time now without arguments. What can't be read is the smallest BIGINT.
+/// The instant that the start of a text names. Without an offset, it is a local time of the zone.
+fn read_instant(text: &str, pattern: &Pattern, zone: Zone) -> Option<Point> {
+    let reading = pattern.read_start(text)?;
+    Some(reading.instant(zone, zone.later_instant(reading.point)))
+}
+
+/// The time now without arguments.
 fn unix_timestamp(call: &Call) -> Result<ArrayRef> {
     if call.len() == 0 {
         let seconds = super::clock::now_ms().div_euclid(1000);
         return numbers::<Int64Type>(call.rows, |_| Some(seconds));
     }
-    let text = call.text(0)?;
-    let patterns = Patterns::to_read(call.optional_text(1)?, DEFAULT);
-    let zone = session_zone(call.optional_text(2)?)?;
-    numbers::<Int64Type>(call.rows, |row| {
+    let (text, patterns, zones) = (call.text(0)?, patterns(call, Usage::Read)?, zones(call, 2)?);
+    try_numbers::<Int64Type>(call.rows, |row| {
         let text = text.get(row)?;
-        let instant = patterns.get(row)?.read_start(text).map(|start| {
-            let local = zone.later_instant(start.point);
-            // A name such as CST means the session's zone if that uses it.
-            let is_local = |name: &str| name == short_name(zone, local.millis());
-            match start.offset {
-                Some(offset) if !start.zone_name.is_some_and(is_local) => start.point.minus(offset),
-                _ => local,
-            }
-        });
-        let seconds = instant.and_then(|instant| instant.to_units(1));
-        Some(seconds.unwrap_or(i64::MIN))
+        zones.with(row, |zone| {
+            patterns.with(row, |pattern| {
+                read_instant(text, pattern, *zone)?.to_units(1).map(Ok)
+            })
+        })
     })
 }
 
 /// A text of one zone's local time as the text of another's.
 fn convert_tz(call: &Call) -> Result<ArrayRef> {
-    let (text, from, to) = (call.text(0)?, call.text(1)?, call.text(2)?);
-    let pattern = compile(DEFAULT);
-    texts(call.rows, |row, out| {
-        let (text, from, to) = (text.get(row)?, from.get(row)?, to.get(row)?);
-        let local = pattern.as_ref()?.read_start(text)?.point;
-        let instant = Zone::of_java(from).later_instant(local);
-        Zone::of_java(to).local(instant).write(out, 0);
-        Some(())
+    let (text, sources, targets) = (call.text(0)?, zones(call, 1)?, zones(call, 2)?);
+    let pattern = compile(DEFAULT, Usage::Read)?;
+    try_texts(call.rows, |row, out| {
+        let text = text.get(row)?;
+        sources.with(row, |from| {
+            targets.with(row, |to| {
+                to.local(read_instant(text, &pattern, *from)?).write(out, 0);
+                Some(Ok(()))
+            })
+        })
     })
 }
 
@@ -463,11 +461,7 @@ mod tests {
                 "2018-03-14 01:02:03.000",
             ),
             ("TO_TIMESTAMP", args!["x"], "NULL"),
-            (
-                "TO_TIMESTAMP",
-                args!["2018-02-30"],
-                "2018-02-28 00:00:00.000",
-            ),
+            ("TO_TIMESTAMP", args!["30.02.2018", "dd.MM.yyyy"], "NULL"),
             (
                 "TO_TIMESTAMP",
                 args!["2018-03-14T01:02:03+01:00", "yyyy-MM-dd'T'HH:mm:ssXXX"],
@@ -485,7 +479,7 @@ mod tests {
             (
                 "TO_TIMESTAMP",
                 args!["2018-03-14 13:02:03", "yyyy-MM-dd hh:mm:ss"],
-                "2018-03-14 13:02:03.000",
+                "ERROR",
             ),
             (
                 "TO_TIMESTAMP_LTZ",
@@ -524,7 +518,23 @@ mod tests {
             (
                 "TO_TIMESTAMP_LTZ",
                 args![1520989323456i64, fixed(0)],
-                "NULL",
+                "ERROR",
+            ),
+            ("TO_TIMESTAMP_LTZ", args![f64::NAN, 0], "ERROR"),
+            (
+                "TO_TIMESTAMP_LTZ",
+                args![1.001, 0],
+                "1970-01-01 00:00:01.001",
+            ),
+            (
+                "TO_TIMESTAMP_LTZ",
+                args![dec("-1.5", 2, 1), 0],
+                "1969-12-31 23:59:58.500",
+            ),
+            (
+                "TO_TIMESTAMP_LTZ",
+                args!["2026-01-01", "yyyy-MM-dd", "Mars"],
+                "ERROR",
             ),
             ("TO_TIMESTAMP_LTZ", args![null(T::BigInt), fixed(3)], "NULL"),
             ("FROM_UNIXTIME", args![44i64], "1970-01-01 00:00:44"),
@@ -535,7 +545,7 @@ mod tests {
                 "08:00:44+08:00",
             ),
             ("UNIX_TIMESTAMP", args!["1970-01-01 00:01:00"], "60"),
-            ("UNIX_TIMESTAMP", args!["x"], "-9223372036854775808"),
+            ("UNIX_TIMESTAMP", args!["x"], "NULL"),
             ("UNIX_TIMESTAMP", args!["01.01.1970", "dd.MM.yyyy"], "0"),
             (
                 "UNIX_TIMESTAMP",
@@ -559,8 +569,8 @@ mod tests {
             ),
             (
                 "CONVERT_TZ",
-                args!["2023-02-30 1:00:00.5", "UTC", "+08:00"],
-                "2023-03-02 01:00:00",
+                args!["2023-02-28 1:00:00.5", "UTC", "+08:00"],
+                "2023-02-28 09:00:00",
             ),
             // An hour that comes twice is the second one.
             (

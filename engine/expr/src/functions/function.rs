@@ -34,6 +34,9 @@ pub struct Function {
     result_size: ResultSize,
     lazy: bool,
     pub(super) reads_clock: bool,
+    /// See [`Self::parsing`].
+    pub(super) parsed: Option<&'static [usize]>,
+    fallible: bool,
     signature: Signature,
     kernel: Kernel,
 }
@@ -78,6 +81,8 @@ impl Function {
             result_size: ResultSize::Bounded,
             lazy: false,
             reads_clock: false,
+            parsed: None,
+            fallible: false,
             signature: Signature::user_defined(Volatility::Immutable),
             kernel,
         }
@@ -110,6 +115,19 @@ impl Function {
     pub(crate) fn reading_clock(mut self) -> Self {
         self.reads_clock = true;
         self.volatile()
+    }
+
+    /// The kernel checks the types of all arguments, and the constants at these positions, before it
+    /// looks at a row. See `parsed.rs`.
+    pub(crate) fn parsing(mut self, positions: &'static [usize]) -> Self {
+        self.parsed = Some(positions);
+        self
+    }
+
+    /// Fails on some values, whatever its constants are.
+    pub(crate) fn fallible(mut self) -> Self {
+        self.fallible = true;
+        self
     }
 
     /// NULL only if an argument is.
@@ -243,6 +261,18 @@ impl Function {
 
     pub(crate) fn is_volatile(&self) -> bool {
         self.signature.volatility == Volatility::Volatile
+    }
+
+    /// `varies`: whether the call has an argument at that position that is no literal.
+    pub(crate) fn rejects_rows(&self, varies: impl Fn(usize) -> bool) -> bool {
+        let mut parsed = self.parsed.into_iter().flatten().copied();
+        self.fallible || parsed.any(varies)
+    }
+
+    /// Runs the kernel without rows.
+    pub(super) fn dry_run(&self, arguments: Vec<ColumnarValue>, returns: &DataType) -> Result<()> {
+        let call = Call::new(self.name, arguments, 0, returns, Sequence::default())?;
+        (self.kernel)(&call).map(drop)
     }
 
     /// Computes `rows` results, or a single one if all arguments are constant.

@@ -8,16 +8,17 @@ use base64::Engine as _;
 use base64::alphabet::STANDARD as STANDARD_ALPHABET;
 use base64::engine::DecodePaddingMode;
 use base64::engine::general_purpose::{GeneralPurpose, GeneralPurposeConfig, STANDARD};
-use datafusion_common::Result;
+use datafusion_common::{Result, exec_err, plan_err};
 use sha2::Digest;
 use std::fmt::Write as _;
 use weir_dataflow::types::LogicalType;
 
-use super::call::{Call, put, texts};
+use super::call::{Call, put, texts, try_texts};
 use super::function::{Function, Kernel};
-use super::params::Param;
+use super::params::{Argument, Param, Returns};
+use super::parsed::Parsed;
 use super::string::is_string;
-use crate::coerce::types::{BYTES, STRING};
+use crate::coerce::types::{BYTES, STRING, is_integer, is_text};
 
 const TEXT_OR_BYTES: &[Param] = &[Param::TextOrBytes];
 const SHA2: &[Param] = &[Param::TextOrBytes, Param::Int];
@@ -31,14 +32,18 @@ pub(super) fn functions() -> Vec<Function> {
         digest("SHA256", digests::<sha2::Sha256>),
         digest("SHA384", digests::<sha2::Sha384>),
         digest("SHA512", digests::<sha2::Sha512>),
-        Function::new("SHA2", SHA2, STRING, sha2),
+        Function::new("SHA2", SHA2, STRING, sha2).parsing(&[1]),
         digest("TO_BASE64", to_base64),
-        Function::new("FROM_BASE64", TEXT_OR_BYTES, STRING, from_base64),
-        Function::new("HEX", &[Param::TextOrNumeric], STRING, hex).strict(),
+        Function::new("FROM_BASE64", TEXT_OR_BYTES, STRING, from_base64).fallible(),
+        Function::new(
+            "HEX",
+            &[Param::TextOrNumeric],
+            Returns::Rule(hex_result),
+            hex,
+        )
+        .strict(),
         Function::new("UNHEX", &[Param::Text], BYTES, unhex),
         Function::new("BIN", &[Param::Integer], STRING, bin).strict(),
-        Function::new("ENCODE", &[Param::Text, Param::Text], BYTES, encode),
-        Function::new("DECODE", &[Param::Bytes, Param::Text], STRING, decode),
         Function::new("UUID", &[], LogicalType::Char(36), uuid)
             .volatile()
             .never_null(),
@@ -90,16 +95,26 @@ fn digests<D: Digest>(call: &Call) -> Result<ArrayRef> {
 
 fn sha2(call: &Call) -> Result<ArrayRef> {
     let (source, bits) = (Source::new(call, 0)?, call.primitive::<Int32Type>(1)?);
-    texts(call.rows, |row, out| {
+    let digests = Parsed::new(bits.constant, |row| {
+        let put: fn(&mut StringBuilder, &[u8]) = match bits.get(row)? {
+            224 => put_digest::<sha2::Sha224>,
+            256 | 0 => put_digest::<sha2::Sha256>,
+            384 => put_digest::<sha2::Sha384>,
+            512 => put_digest::<sha2::Sha512>,
+            other => {
+                return Some(exec_err!(
+                    "SHA2 takes 224, 256, 384 or 512 bits, not {other}"
+                ));
+            }
+        };
+        Some(Ok(put))
+    })?;
+    try_texts(call.rows, |row, out| {
         let bytes = source.get(row)?;
-        match bits.get(row)? {
-            224 => put_digest::<sha2::Sha224>(out, bytes),
-            256 | 0 => put_digest::<sha2::Sha256>(out, bytes),
-            384 => put_digest::<sha2::Sha384>(out, bytes),
-            512 => put_digest::<sha2::Sha512>(out, bytes),
-            _ => return None,
-        }
-        Some(())
+        digests.with(row, |put| {
+            put(out, bytes);
+            Some(Ok(()))
+        })
     })
 }
 
@@ -117,11 +132,24 @@ fn from_base64(call: &Call) -> Result<ArrayRef> {
         GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent);
     let engine = GeneralPurpose::new(&STANDARD_ALPHABET, config);
     let source = Source::new(call, 0)?;
-    texts(call.rows, |row, out| {
+    try_texts(call.rows, |row, out| {
         let bytes = engine.decode(source.get(row)?).ok()?;
-        put(out, &String::from_utf8_lossy(&bytes));
-        Some(())
+        let Ok(text) = str::from_utf8(&bytes) else {
+            return Some(exec_err!(
+                "the decoded bytes are not UTF-8, so a STRING cannot hold them"
+            ));
+        };
+        put(out, text);
+        Some(Ok(()))
     })
+}
+
+fn hex_result(arguments: &[Argument]) -> Result<LogicalType> {
+    match &arguments[0].logical_type {
+        LogicalType::Decimal(..=18, 0) => Ok(STRING),
+        given if is_integer(given) || is_text(given) => Ok(STRING),
+        other => plan_err!("HEX takes an integer or a STRING, not {other}; CAST it to BIGINT"),
+    }
 }
 
 /// Of a number its two's complement, of a string its UTF-8; in capitals.
@@ -165,119 +193,11 @@ fn unhex(call: &Call) -> Result<ArrayRef> {
             if text.len() % 2 == 0 {
                 return hex::decode(text).ok();
             }
-            // The odd digit in front has to be one, and counts as 0.
-            let (first, rest) = text.split_at_checked(1)?;
-            u8::from_str_radix(first, 16).ok()?;
-            let mut bytes = vec![0];
-            bytes.extend(hex::decode(rest).ok()?);
-            Some(bytes)
+            hex::decode(format!("0{text}")).ok()
         });
         builder.append_option(bytes);
     }
     Ok(Arc::new(builder.finish()))
-}
-
-/// How characters become bytes.
-enum Charset {
-    Ascii,
-    Latin1,
-    Utf8,
-    Utf16 { little: bool, mark: bool },
-}
-
-impl Charset {
-    fn parse(name: &str) -> Option<Self> {
-        Some(match name.to_ascii_uppercase().as_str() {
-            "US-ASCII" | "ASCII" => Self::Ascii,
-            "ISO-8859-1" => Self::Latin1,
-            "UTF-8" | "UTF8" => Self::Utf8,
-            "UTF-16" => Self::Utf16 {
-                little: false,
-                mark: true,
-            },
-            "UTF-16BE" => Self::Utf16 {
-                little: false,
-                mark: false,
-            },
-            "UTF-16LE" => Self::Utf16 {
-                little: true,
-                mark: false,
-            },
-            _ => return None,
-        })
-    }
-
-    fn encode(&self, text: &str) -> Vec<u8> {
-        let single = |limit: u32| {
-            text.chars()
-                .map(|c| if u32::from(c) < limit { c as u8 } else { b'?' })
-                .collect()
-        };
-        match self {
-            Self::Ascii => single(0x80),
-            Self::Latin1 => single(0x100),
-            Self::Utf8 => text.as_bytes().to_vec(),
-            Self::Utf16 { little, mark } => {
-                let mut bytes = if *mark { vec![0xFE, 0xFF] } else { Vec::new() };
-                for unit in text.encode_utf16() {
-                    bytes.extend(if *little {
-                        unit.to_le_bytes()
-                    } else {
-                        unit.to_be_bytes()
-                    });
-                }
-                bytes
-            }
-        }
-    }
-
-    fn decode(&self, bytes: &[u8]) -> String {
-        match self {
-            Self::Ascii | Self::Latin1 => bytes.iter().map(|byte| char::from(*byte)).collect(),
-            Self::Utf8 => String::from_utf8_lossy(bytes).into_owned(),
-            Self::Utf16 { little, mark } => {
-                let (little, bytes) = match bytes {
-                    [0xFE, 0xFF, rest @ ..] if *mark => (false, rest),
-                    [0xFF, 0xFE, rest @ ..] if *mark => (true, rest),
-                    all => (*little, all),
-                };
-                let units = bytes.chunks_exact(2).map(|pair| {
-                    let pair = [pair[0], pair[1]];
-                    if little {
-                        u16::from_le_bytes(pair)
-                    } else {
-                        u16::from_be_bytes(pair)
-                    }
-                });
-                let replaced = char::decode_utf16(units);
-                replaced
-                    .map(|c| c.unwrap_or(char::REPLACEMENT_CHARACTER))
-                    .collect()
-            }
-        }
-    }
-}
-
-fn encode(call: &Call) -> Result<ArrayRef> {
-    let (text, charset) = (call.text(0)?, call.text(1)?);
-    let mut builder = BinaryBuilder::new();
-    for row in 0..call.rows {
-        let bytes = text
-            .get(row)
-            .zip(charset.get(row))
-            .and_then(|(text, charset)| Some(Charset::parse(charset)?.encode(text)));
-        builder.append_option(bytes);
-    }
-    Ok(Arc::new(builder.finish()))
-}
-
-fn decode(call: &Call) -> Result<ArrayRef> {
-    let (bytes, charset) = (call.bytes(0)?, call.text(1)?);
-    texts(call.rows, |row, out| {
-        let charset = Charset::parse(charset.get(row)?)?;
-        put(out, &charset.decode(bytes.get(row)?));
-        Some(())
-    })
 }
 
 fn uuid(call: &Call) -> Result<ArrayRef> {
@@ -319,7 +239,7 @@ mod tests {
                 args!["abc", 224],
                 "23097d223405d8228642a477bda255b32aadbce4bda0b3f7e36c9da7",
             ),
-            ("SHA2", args!["abc", 1], "NULL"),
+            ("SHA2", args!["abc", 1], "ERROR"),
             (
                 "TO_BASE64",
                 args!["This is a test String."],
@@ -344,9 +264,9 @@ mod tests {
             ),
             ("UNHEX", args!["616263"], "abc"),
             ("UNHEX", args!["zz"], "NULL"),
-            ("DECODE", args!["abc".as_bytes(), "UTF-8"], "abc"),
-            ("ENCODE", args!["abc", "NONE"], "NULL"),
-            ("ENCODE", args!["abc", "US-ASCII"], "abc"),
+            ("UNHEX", args!["a41"], "\nA"),
+            ("FROM_BASE64", args!["/w=="], "ERROR"),
+            ("HEX", args![1.5], "ERROR"),
         ]);
     }
 }

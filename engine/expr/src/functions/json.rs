@@ -52,9 +52,15 @@ const EXISTS: &[Param] = &[Param::Text, Param::Text, Param::Text];
 
 pub(super) fn functions() -> Vec<Function> {
     vec![
-        Function::new("JSON_VALUE", VALUE, Returns::Rule(returning), value).optional(5),
-        Function::new("JSON_QUERY", QUERY, Returns::Rule(returning), query).optional(4),
-        Function::new("JSON_EXISTS", EXISTS, T::Boolean, exists).optional(1),
+        Function::new("JSON_VALUE", VALUE, Returns::Rule(returning), value)
+            .optional(5)
+            .parsing(&[1]),
+        Function::new("JSON_QUERY", QUERY, Returns::Rule(returning), query)
+            .optional(4)
+            .parsing(&[1]),
+        Function::new("JSON_EXISTS", EXISTS, T::Boolean, exists)
+            .optional(1)
+            .parsing(&[1]),
         Function::new("IS_JSON", TWO, T::Boolean, is_json)
             .optional(1)
             .never_null(),
@@ -100,37 +106,39 @@ fn scalar(part: Cow<'_, str>) -> Cow<'_, str> {
 }
 
 /// A scalar; objects and arrays are an error, or, of a lax path, nothing.
-fn value(call: &Call) -> Result<ArrayRef> {
+fn value<'a>(call: &'a Call) -> Result<ArrayRef> {
     let mut documents = Documents::new(call)?;
     let on_empty = clause(call, 3, "NULL")?;
     let on_error = clause(call, 4, "NULL")?;
     let target = type_text::parse(clause(call, 2, "STRING")?).unwrap_or(STRING);
-    let mut outcome = |row: usize| {
-        let empty = match documents.find(row)? {
-            (Found::TooMuch, _) => return Some(Outcome::Failure(TOO_MUCH)),
-            (Found::Value(part), _) if !part.starts_with(['{', '[']) => {
-                return Some(match fits(&target, &part) {
-                    true => Outcome::Value(scalar(part)),
-                    false => Outcome::Failure(
-                        "the result of JSON_VALUE does not match the RETURNING type",
+    let outcome = |(found, is_lax): (Found<'a>, bool)| {
+        let failure = match found {
+            Found::TooMuch => return Outcome::Failure(TOO_MUCH),
+            Found::Value(part) if !part.starts_with(['{', '[']) => {
+                match converted(scalar(part), &target) {
+                    Some(text) => return Outcome::Value(text),
+                    None => Some(
+                        "the RETURNING type of JSON_VALUE cannot hold the value, and ERROR ON ERROR is set",
                     ),
-                });
+                }
             }
-            (found, is_lax) => found == Found::Empty || is_lax,
+            _ if is_lax => None,
+            _ => Some("JSON_VALUE did not find a scalar value at the path"),
         };
-        Some(match if empty { on_empty } else { on_error } {
-            "DEFAULT" => Outcome::Default(if empty { 5 } else { 6 }),
-            "ERROR" if empty => {
-                Outcome::Failure("JSON_VALUE found no value at the path, and ERROR ON EMPTY is set")
-            }
-            "ERROR" => Outcome::Failure("JSON_VALUE did not find a scalar value at the path"),
+        match (failure.map_or(on_empty, |_| on_error), failure) {
+            ("DEFAULT", None) => Outcome::Default(5),
+            ("DEFAULT", Some(_)) => Outcome::Default(6),
+            ("ERROR", _) => Outcome::Failure(
+                failure
+                    .unwrap_or("JSON_VALUE found no value at the path, and ERROR ON EMPTY is set"),
+            ),
             _ => Outcome::Null,
-        })
+        }
     };
     let defaults = [default_texts(call, 5)?, default_texts(call, 6)?];
     let mut builder = StringBuilder::with_capacity(call.rows, call.rows * 8);
     for row in 0..call.rows {
-        match outcome(row) {
+        match documents.find(row).transpose()?.map(outcome) {
             None | Some(Outcome::Null) => builder.append_null(),
             Some(Outcome::Value(text)) => builder.append_value(text),
             Some(Outcome::Default(index)) => {
@@ -160,13 +168,26 @@ fn default_texts(call: &Call, index: usize) -> Result<Option<ArrayRef>> {
     Ok(Some(arrow::compute::cast(array, &DataType::Utf8)?))
 }
 
-/// Flink converts nothing: an INT is a number without a fraction, a BOOLEAN is true or false.
-fn fits(target: &LogicalType, part: &str) -> bool {
+/// A scalar's text as one that can be cast to the type; `None` if the type cannot hold the value.
+fn converted<'a>(text: Cow<'a, str>, target: &LogicalType) -> Option<Cow<'a, str>> {
+    let is_any = |words: [&str; 2]| words.iter().any(|word| text.eq_ignore_ascii_case(word));
     match target {
-        T::Boolean => part == "true" || part == "false",
-        T::Int => part.parse::<i32>().is_ok(),
-        T::Double => part.parse::<f64>().is_ok() && part.contains(['.', 'e', 'E']),
-        _ => true,
+        T::Boolean if is_any(["true", "1"]) => Some("true".into()),
+        T::Boolean => is_any(["false", "0"]).then(|| "false".into()),
+        T::Int if text.parse::<i32>().is_ok() => Some(text),
+        T::Int => {
+            // A DOUBLE would hide a fraction behind more digits than an INT has.
+            let digits = text.split(['e', 'E']).next()?.trim_matches(['-', '0', '.']);
+            let number: f64 = text.parse().ok().filter(|_| digits.len() <= 11)?;
+            let whole = number as i32;
+            (f64::from(whole) == number).then(|| whole.to_string().into())
+        }
+        T::Double => text.parse().is_ok_and(f64::is_finite).then_some(text),
+        T::Char(most) | T::VarChar(most) => {
+            let most = *most as usize;
+            (text.len() <= most || text.chars().count() <= most).then_some(text)
+        }
+        _ => Some(text),
     }
 }
 
@@ -178,11 +199,12 @@ fn query(call: &Call) -> Result<ArrayRef> {
     let on_empty = clause(call, 4, "NULL")?;
     let on_error = clause(call, 5, "NULL")?;
     let array = matches!(target, T::Array(_));
-    let mut outcome = |row: usize| {
-        let (found, is_lax) = documents.find(row)?;
-        if found == Found::TooMuch {
-            return Some(Outcome::Failure(TOO_MUCH));
-        }
+    let outcome = |(found, is_lax): (Found<'_>, bool)| {
+        let found = match found {
+            Found::TooMuch => return Outcome::Failure(TOO_MUCH),
+            Found::NoResults => Found::Value("[]".into()),
+            other => other,
+        };
         if let Found::Value(part) = &found {
             let wrap = match wrapper {
                 "UNCONDITIONAL" => true,
@@ -190,24 +212,23 @@ fn query(call: &Call) -> Result<ArrayRef> {
                 _ => false,
             };
             if wrap {
-                return Some(Outcome::Value(json::canonical(&format!("[{part}]")).into()));
+                return Outcome::Value(json::canonical(&format!("[{part}]")).into());
             }
             if part.starts_with('[') || (part.starts_with('{') && !array) {
-                return Some(Outcome::Value(json::canonical(part).into()));
+                return Outcome::Value(json::canonical(part).into());
             }
         }
-        let empty = found == Found::Empty || is_lax;
-        Some(match if empty { on_empty } else { on_error } {
+        match if is_lax { on_empty } else { on_error } {
             "EMPTY ARRAY" => Outcome::Value("[]".into()),
             "EMPTY OBJECT" => Outcome::Value("{}".into()),
-            "ERROR" if empty => {
+            "ERROR" if is_lax => {
                 Outcome::Failure("JSON_QUERY found no value at the path, and ERROR ON EMPTY is set")
             }
             "ERROR" => Outcome::Failure("JSON_QUERY did not find an object or array at the path"),
             _ => Outcome::Null,
-        })
+        }
     };
-    let outcomes = (0..call.rows).map(|row| match outcome(row) {
+    let outcomes = (0..call.rows).map(|row| match documents.find(row).transpose()?.map(outcome) {
         Some(Outcome::Value(json)) => Ok(Some(json.into_owned())),
         Some(Outcome::Failure(why)) => exec_err!("{why}"),
         _ => Ok(None),
@@ -257,14 +278,19 @@ fn text_lists(
 fn exists(call: &Call) -> Result<ArrayRef> {
     let mut documents = Documents::new(call)?;
     let on_error = clause(call, 2, "FALSE")?;
-    try_booleans(call.rows, |row| match (documents.find(row)?.0, on_error) {
-        (Found::Value(_), _) | (Found::Error, "TRUE") => Some(Ok(true)),
-        (Found::Empty, _) | (Found::Error, "FALSE") => Some(Ok(false)),
-        (Found::Error, "UNKNOWN") => None,
-        (Found::Error, _) => Some(exec_err!(
+    try_booleans(call.rows, |row| match (documents.find(row)?, on_error) {
+        (Err(error), _) => Some(Err(error)),
+        (Ok((Found::Value(_) | Found::Null, _)), _) | (Ok((Found::Error, _)), "TRUE") => {
+            Some(Ok(true))
+        }
+        (Ok((Found::Empty | Found::NoResults, _)), _) | (Ok((Found::Error, _)), "FALSE") => {
+            Some(Ok(false))
+        }
+        (Ok((Found::Error, _)), "UNKNOWN") => None,
+        (Ok((Found::Error, _)), _) => Some(exec_err!(
             "JSON_EXISTS failed to evaluate the path, and ERROR ON ERROR is set"
         )),
-        (Found::TooMuch, _) => Some(exec_err!("{TOO_MUCH}")),
+        (Ok((Found::TooMuch, _)), _) => Some(exec_err!("{TOO_MUCH}")),
     })
 }
 
@@ -273,7 +299,7 @@ fn is_json(call: &Call) -> Result<ArrayRef> {
     let text = call.text(0)?;
     let kind = clause(call, 1, "VALUE")?;
     booleans(call.rows, |row| {
-        let value = text.get(row).and_then(json::first_value);
+        let value = text.get(row).and_then(json::valid);
         Some(value.is_some_and(|value| match kind {
             "SCALAR" => !value.starts_with(['{', '[']),
             "OBJECT" => value.starts_with('{'),
@@ -361,7 +387,18 @@ mod tests {
         let text = || lit("STRING");
         check(vec![
             ("JSON_VALUE", args!["{\"a\": 7}", "$.a", int()], "7"),
-            ("JSON_VALUE", args!["{\"a\": \"7\"}", "$.a", int()], "ERROR"),
+            ("JSON_VALUE", args!["{\"a\": \"7\"}", "$.a", int()], "7"),
+            ("JSON_VALUE", args!["1.0e1", "$", int()], "10"),
+            ("JSON_VALUE", args!["19.99", "$", int()], "NULL"),
+            (
+                "JSON_VALUE",
+                args!["3000000000", "lax $", int(), lit("NULL"), lit("ERROR")],
+                "ERROR",
+            ),
+            ("JSON_VALUE", args!["10", "$", lit("DOUBLE")], "10.0"),
+            ("JSON_VALUE", args!["1e400", "$", lit("DOUBLE")], "NULL"),
+            ("JSON_VALUE", args!["1", "$["], "ERROR"),
+            ("IS_JSON", args!["{} x"], "FALSE"),
             (
                 "JSON_VALUE",
                 args!["{}", "lax $.a", int(), lit("DEFAULT"), lit("NULL"), 5],

@@ -137,7 +137,7 @@ impl Values {
             Part::Value(write) => write(row, out),
             Part::Json => {
                 let given = array.as_string::<i32>().value(row);
-                match json::first_value(given) {
+                match json::valid(given) {
                     Some(value) => {
                         size::check(value.len())?;
                         out.push_str(&json::canonical(value));
@@ -264,11 +264,12 @@ mod tests {
                     lit("b"),
                     null(T::Int),
                     lit("a"),
-                    "{\"x\": 1} y"
+                    "{\"x\": 1} "
                 ],
                 "{\"a\":{\"x\":1}}",
             ),
             ("JSON_OBJECT", args![lit("NULL v"), 1, 1], "ERROR"),
+            ("JSON_ARRAY", args![lit("NULL j"), "1 2"], "ERROR"),
             ("JSON_OBJECT", args![lit("NULL j"), lit("a"), "x"], "ERROR"),
             (
                 "JSON_ARRAY",

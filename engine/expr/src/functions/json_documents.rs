@@ -4,9 +4,11 @@ use std::cell::Cell;
 use std::sync::{Arc, Weak};
 
 use arrow::array::Array;
-use datafusion_common::Result;
+use datafusion_common::{Result, exec_datafusion_err};
 
 use super::call::{Call, Text};
+use super::parsed::Parsed;
+use crate::error::shortened;
 use crate::value::json_index::{Entry, Indexed, index};
 use crate::value::json_path::{Found, Path};
 
@@ -37,14 +39,18 @@ thread_local! {
 /// The first argument of a JSON function, with the path in the second.
 pub(super) struct Documents<'a> {
     texts: Text<'a>,
-    paths: Text<'a>,
-    path: Option<Path>,
+    paths: Parsed<'a, Path>,
     index: ColumnIndex,
 }
 
 impl<'a> Documents<'a> {
     pub fn new(call: &'a Call) -> Result<Self> {
-        let (texts, paths) = (call.text(0)?, call.text(1)?);
+        let texts = call.text(0)?;
+        let paths = Parsed::text(call.text(1)?, |path| {
+            Path::parse(path).map_err(|error| {
+                exec_datafusion_err!("invalid JSON path '{}': {error}", shortened(path))
+            })
+        })?;
         let (array, _) = call.raw(0)?;
         let column = Arc::downgrade(array);
         let mut index = LAST.take();
@@ -58,32 +64,22 @@ impl<'a> Documents<'a> {
             index.rows.clear();
             index.rows.resize(array.len(), Row::Unscanned);
         }
-        let path = paths.literal().map(Path::parse);
         Ok(Self {
             texts,
             paths,
-            path,
             index,
         })
     }
 
     /// Where the row's path leads and whether it is lax; `None` if an argument is NULL.
-    pub fn find(&mut self, row: usize) -> Option<(Found<'a>, bool)> {
+    pub fn find(&mut self, row: usize) -> Option<Result<(Found<'a>, bool)>> {
         let text = self.texts.get(row)?;
-        let own;
-        let path = match &self.path {
-            Some(path) => path,
-            None => {
-                own = Path::parse(self.paths.get(row)?);
-                &own
-            }
-        };
-        let row = if self.texts.constant { 0 } else { row };
-        let found = path
-            .is_direct()
-            .then(|| self.index.find(row, text, path))
-            .flatten();
-        Some((found.unwrap_or_else(|| path.find(text)), path.is_lax()))
+        let place = if self.texts.constant { 0 } else { row };
+        self.paths.with(row, |path| {
+            let indexed = path.is_direct().then(|| self.index.find(place, text, path));
+            let found = indexed.flatten().unwrap_or_else(|| path.find(text));
+            Some(Ok((found, path.is_lax())))
+        })
     }
 }
 

@@ -1,14 +1,18 @@
 //! LIKE and SIMILAR TO.
 
+use std::cell::RefCell;
+use std::rc::Rc;
+
 use arrow::array::ArrayRef;
 use datafusion_common::{Result, exec_err};
 use memchr::memmem::Finder;
 use regex::Regex;
 use weir_dataflow::types::LogicalType;
 
-use super::call::{Call, Text, booleans, try_booleans};
+use super::call::{Call, try_booleans};
 use super::function::Function;
 use super::params::Param;
+use super::parsed::Parsed;
 use crate::error::shortened;
 use crate::value::regex_syntax::PATTERN_BYTES;
 
@@ -24,10 +28,12 @@ const PARAMS: &[Param] = &[Param::Text, Param::Text, Param::Text];
 pub(super) fn functions() -> Vec<Function> {
     vec![
         Function::new("__like", PARAMS, T::Boolean, like)
+            .parsing(&[2])
             .optional(1)
             .strict(),
         Function::new("__similar", PARAMS, T::Boolean, similar)
             .alias("SIMILAR")
+            .parsing(&[1, 2])
             .optional(1)
             .strict(),
     ]
@@ -92,9 +98,7 @@ impl Token {
     fn takes(&self, c: char) -> bool {
         match self {
             Self::Char(wanted) => *wanted == c,
-            // Flink makes it the dot of a regular expression, which passes no end of a line.
-            Self::One => !matches!(c, '\n' | '\r' | '\u{85}' | '\u{2028}' | '\u{2029}'),
-            Self::Many => true,
+            Self::One | Self::Many => true,
         }
     }
 }
@@ -219,49 +223,61 @@ fn wildcard(tokens: &[Token], text: &str) -> Result<bool> {
     )
 }
 
-fn escape_char(escape: &Option<Text<'_>>) -> Result<Option<char>> {
-    let Some(text) = escape.as_ref().and_then(|escape| escape.get(0)) else {
-        return Ok(None);
+/// The patterns, each compiled with its escape character. `compile` also learns whether the
+/// pattern is the same for all rows.
+fn patterns<'a, P>(
+    call: &'a Call,
+    compile: impl Fn(&str, Option<char>, bool) -> Result<P> + 'a,
+) -> Result<Parsed<'a, P>> {
+    let (patterns, escapes) = (call.text(1)?, call.optional_text(2)?);
+    let is_constant = patterns.constant && escapes.is_none_or(|escapes| escapes.constant);
+    let escapes = match escapes {
+        None => Parsed::Constant(Some(None)),
+        Some(escapes) => Parsed::text(escapes, |text| match text.parse() {
+            Ok(escape) => Ok(Some(escape)),
+            Err(_) => exec_err!("ESCAPE takes one character, not '{}'", shortened(text)),
+        })?,
     };
-    let mut chars = text.chars();
-    match (chars.next(), chars.next()) {
-        (Some(c), None) => Ok(Some(c)),
-        _ => exec_err!("ESCAPE takes one character, not '{text}'"),
-    }
+    Parsed::new(is_constant, move |row| {
+        escapes.with(row, |escape| {
+            Some(compile(patterns.get(row)?, *escape, is_constant))
+        })
+    })
 }
 
 fn like(call: &Call) -> Result<ArrayRef> {
-    let (text, pattern) = (call.text(0)?, call.text(1)?);
-    let escape = escape_char(&call.optional_text(2)?)?;
-    if pattern.constant {
-        let Some(source) = pattern.get(0) else {
-            return booleans(call.rows, |_| None);
-        };
-        let pattern = Pattern::new(source, escape)?;
-        return try_booleans(call.rows, |row| Some(pattern.matches(text.get(row)?)));
-    }
+    let text = call.text(0)?;
+    let patterns = patterns(call, |source, escape, is_constant| {
+        if is_constant {
+            Pattern::new(source, escape)
+        } else {
+            tokens(source, escape).map(Pattern::Any)
+        }
+    })?;
     try_booleans(call.rows, |row| {
-        let (text, source) = (text.get(row)?, pattern.get(row)?);
-        Some(tokens(source, escape).and_then(|tokens| wildcard(&tokens, text)))
+        let text = text.get(row)?;
+        patterns.with(row, |pattern| Some(pattern.matches(text)))
     })
 }
 
 /// SQL's regular expressions: `%` and `_` are wildcards, everything else is as in POSIX, and the whole text must match.
 fn similar(call: &Call) -> Result<ArrayRef> {
-    let (text, pattern) = (call.text(0)?, call.text(1)?);
-    let escape = escape_char(&call.optional_text(2)?)?;
-    let mut compiled: Option<(String, Regex)> = None;
+    let text = call.text(0)?;
+    let last: RefCell<Option<Rc<Regex>>> = RefCell::default();
+    let patterns = patterns(call, |source, escape, _| {
+        let translated = (source.len() <= PATTERN_BYTES).then(|| similar_to_regex(source, escape));
+        let known = last
+            .take()
+            .filter(|known| Some(known.as_str()) == translated.as_deref());
+        let Some(regex) = known.or_else(|| Regex::new(&translated?).ok().map(Rc::new)) else {
+            return exec_err!("invalid SIMILAR TO pattern '{}'", shortened(source));
+        };
+        last.replace(Some(Rc::clone(&regex)));
+        Ok(regex)
+    })?;
     try_booleans(call.rows, |row| {
-        let (text, source) = (text.get(row)?, pattern.get(row)?);
-        if compiled.as_ref().is_none_or(|(known, _)| known != source) {
-            let regex = (source.len() <= PATTERN_BYTES).then(|| similar_to_regex(source, escape));
-            let Some(regex) = regex.and_then(|regex| Regex::new(&regex).ok()) else {
-                let source = shortened(source);
-                return Some(exec_err!("invalid SIMILAR TO pattern '{source}'"));
-            };
-            compiled = Some((source.to_owned(), regex));
-        }
-        compiled.as_ref().map(|(_, regex)| Ok(regex.is_match(text)))
+        let text = text.get(row)?;
+        patterns.with(row, |regex| Some(Ok(regex.is_match(text))))
     })
 }
 
@@ -283,7 +299,7 @@ fn similar_to_regex(pattern: &str, escape: Option<char>) -> String {
         }
         match c {
             '%' if !in_class => out.push_str(".*"),
-            '_' if !in_class => out.push_str("[^\\n\\r\\u{85}\\u{2028}\\u{2029}]"),
+            '_' if !in_class => out.push('.'),
             '.' | '^' | '$' | '\\' if !in_class => {
                 out.push('\\');
                 out.push(c);
@@ -315,7 +331,7 @@ mod tests {
             ("__like", args!["ab", "a"], "FALSE"),
             ("__like", args!["", "%"], "TRUE"),
             ("__like", args!["äb", "_b"], "TRUE"),
-            ("__like", args!["a\nb", "a_b"], "FALSE"),
+            ("__like", args!["a\nb", "a_b"], "TRUE"),
             ("__like", args!["a\nbc", "a%b_"], "TRUE"),
             ("__like", args!["a\\b", "a\\b"], "TRUE"),
             ("__like", args!["aXbXc", "a%X_"], "TRUE"),
@@ -340,7 +356,7 @@ mod tests {
             ("SIMILAR", args!["a.c", "a.c"], "TRUE"),
             ("SIMILAR", args!["abc", "a.c"], "FALSE"),
             ("SIMILAR", args!["abc", "a_c"], "TRUE"),
-            ("SIMILAR", args!["a\nc", "a_c"], "FALSE"),
+            ("SIMILAR", args!["a\nc", "a_c"], "TRUE"),
         ]);
     }
 }

@@ -87,12 +87,14 @@ pub(super) fn functions() -> Vec<Function> {
         Function::new("FLOOR", ROUND_TO, rule(without_fraction), |call| {
             whole(call, Rounding::Floor)
         })
-        .optional(2),
+        .optional(2)
+        .parsing(&[1]),
         Function::new("CEIL", ROUND_TO, rule(without_fraction), |call| {
             whole(call, Rounding::Ceiling)
         })
         .alias("CEILING")
-        .optional(2),
+        .optional(2)
+        .parsing(&[1]),
         Function::new("RAND", &[Param::Int], T::Double, rand_double)
             .optional(1)
             .volatile(),

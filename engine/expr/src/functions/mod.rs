@@ -4,6 +4,7 @@ mod arithmetic;
 mod array;
 mod call;
 mod cast;
+mod charset;
 mod clock;
 mod collected;
 mod collection;
@@ -21,6 +22,7 @@ mod json_write;
 mod like;
 mod math;
 mod params;
+mod parsed;
 mod printf;
 mod random;
 mod regex;
@@ -44,6 +46,7 @@ pub(crate) use arithmetic::is_native;
 pub use clock::{set_processing_time, set_watermark};
 pub use function::Function;
 pub(crate) use params::Argument;
+pub use parsed::{check_constants, rejects_rows};
 pub(crate) use random::Sequence;
 
 static ALL: LazyLock<Vec<Arc<ScalarUDF>>> = LazyLock::new(|| {
@@ -51,6 +54,7 @@ static ALL: LazyLock<Vec<Arc<ScalarUDF>>> = LazyLock::new(|| {
         arithmetic::functions(),
         array::functions(),
         cast::functions(),
+        charset::functions(),
         clock::functions(),
         collected::functions(),
         collection::functions(),

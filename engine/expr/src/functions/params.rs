@@ -1,10 +1,10 @@
 //! What arguments a function takes, and of which type its result is.
 
 use datafusion_common::{Result, ScalarValue, plan_err};
-use weir_dataflow::types::LogicalType;
+use weir_dataflow::types::{LogicalField, LogicalType};
 
 use super::function::Function;
-use crate::coerce::types::{STRING, common_type, is_interval, is_numeric};
+use crate::coerce::types::{STRING, common_type, is_exact, is_interval, is_numeric};
 
 /// An argument as far as planning knows it.
 #[derive(Debug, Clone)]
@@ -67,7 +67,8 @@ pub(crate) enum Param {
     Any,
     /// Anything, brought to the common type of all arguments in such places.
     Common,
-    /// Anything, brought to the type of the elements of the array in the first place.
+    /// Anything, brought to the type of the elements of the array in the first place. A number
+    /// that they cannot hold widens them instead.
     Element,
     /// What `collection[...]` takes: the index of an array, the key of a map.
     Place,
@@ -138,7 +139,15 @@ impl Param {
             },
             Self::TemporalOrInterval if is_interval(given) => Some(given.clone()),
             Self::TemporalOrInterval => Self::Temporal.accept(index, given, context),
-            Self::Array => same_or(matches!(given, T::Array(_)), T::Null),
+            Self::Array => match (given, &context.element) {
+                (T::Array(own), Some(element)) if index == 0 => {
+                    Some(T::Array(Box::new(LogicalField {
+                        logical_type: element.clone(),
+                        nullable: own.nullable,
+                    })))
+                }
+                _ => same_or(matches!(given, T::Array(_)), T::Null),
+            },
             Self::Map => same_or(matches!(given, T::Map(..) | T::Multiset(_)), T::Null),
             Self::Collection => same_or(
                 matches!(given, T::Array(_) | T::Map(..) | T::Multiset(_)),
@@ -277,7 +286,17 @@ fn context(function: &Function, arguments: &[Argument]) -> Result<Context> {
             common_type(&common)
         },
         element: match first {
-            Some(LogicalType::Array(element)) => Some(element.logical_type.clone()),
+            Some(LogicalType::Array(element)) => {
+                let own = element.logical_type.clone();
+                let given = arguments.get(1).filter(|given| {
+                    function.param(1) == Some(Param::Element)
+                        && is_exact(&own)
+                        && is_numeric(&given.logical_type)
+                });
+                let wide =
+                    given.and_then(|given| common_type(&[own.clone(), given.logical_type.clone()]));
+                wide.or(Some(own))
+            }
             _ => Some(LogicalType::Null),
         },
         key: match first {

@@ -1,18 +1,18 @@
-//! PRINTF: values put into a text by Java's format specifiers. A specifier that does not fit its value makes the whole result NULL.
-//!
-//! Values are formatted as Flink keeps them: a DATE is its number of days, a TIME its milliseconds, a DECIMAL only a text.
+//! PRINTF: values put into a text by Java's format specifiers.
 
 use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Float64Type, Int64Type};
-use datafusion_common::{Result, plan_err};
+use datafusion_common::{Result, exec_datafusion_err, plan_err};
 use weir_dataflow::types::LogicalType;
 
 use super::call::{Call, put, try_texts};
 use super::function::Function;
 use super::params::{Argument, Param, Returns};
+use super::parsed::Parsed;
 use crate::cast::{OnError, cast_array};
 use crate::coerce::types::STRING;
+use crate::error::shortened;
 use crate::size;
 use crate::value::floating;
 
@@ -23,6 +23,7 @@ pub(super) fn functions() -> Vec<Function> {
     vec![
         Function::new("PRINTF", params, Returns::Rule(result), printf)
             .gathering()
+            .parsing(&[0])
             .optional(1)
             .variadic(),
     ]
@@ -44,7 +45,10 @@ fn result(arguments: &[Argument]) -> Result<LogicalType> {
 
 /// A column of values.
 enum Values {
-    Integers(ArrayRef),
+    /// With the number of bits of their type.
+    Integers(ArrayRef, u32),
+    /// As texts.
+    Decimals(ArrayRef),
     Floats(ArrayRef),
     Booleans(ArrayRef),
     Texts(ArrayRef),
@@ -54,7 +58,8 @@ enum Values {
 /// One of them.
 enum Value {
     Null,
-    Integer(i64),
+    Integer(i64, u32),
+    Decimal(String),
     Float(f64),
     Boolean(bool),
     Text(String),
@@ -64,11 +69,8 @@ impl Values {
     fn new(array: &ArrayRef) -> Result<Self> {
         Ok(match array.data_type() {
             DataType::Int8 | DataType::Int16 | DataType::Int32 | DataType::Int64 => {
-                Self::Integers(cast(array, &DataType::Int64)?)
-            }
-            DataType::Date32 | DataType::Time32(_) => {
-                let days = cast(array, &DataType::Int32)?;
-                Self::Integers(cast(&days, &DataType::Int64)?)
+                let bytes = array.data_type().primitive_width().unwrap_or(8);
+                Self::Integers(cast(array, &DataType::Int64)?, 8 * bytes as u32)
             }
             DataType::Float32 | DataType::Float64 => Self::Floats(cast(array, &DataType::Float64)?),
             DataType::Boolean => Self::Booleans(array.clone()),
@@ -77,16 +79,32 @@ impl Values {
                 let field = arrow::datatypes::Field::new("", other.clone(), true);
                 let from = LogicalType::from_field(&field).unwrap_or(STRING);
                 let texts = cast_array(array, &from, &STRING, OnError::Fail);
-                let texts = texts
-                    .map_err(|error| datafusion_common::exec_datafusion_err!("PRINTF: {error}"))?;
-                Self::Texts(texts)
+                let texts = texts.map_err(|error| exec_datafusion_err!("PRINTF: {error}"))?;
+                if other.is_numeric() {
+                    Self::Decimals(texts)
+                } else {
+                    Self::Texts(texts)
+                }
             }
         })
     }
 
+    /// A value of the type, with which a format can be checked.
+    fn sample(&self) -> Value {
+        match self {
+            Self::Integers(_, bits) => Value::Integer(1, *bits),
+            Self::Decimals(_) => Value::Decimal("1".to_owned()),
+            Self::Floats(_) => Value::Float(1.0),
+            Self::Booleans(_) => Value::Boolean(true),
+            Self::Texts(_) => Value::Text(String::new()),
+            Self::Nulls => Value::Null,
+        }
+    }
+
     fn get(&self, row: usize) -> Value {
         let null = match self {
-            Self::Integers(array)
+            Self::Integers(array, _)
+            | Self::Decimals(array)
             | Self::Floats(array)
             | Self::Booleans(array)
             | Self::Texts(array) => array.is_null(row),
@@ -94,7 +112,10 @@ impl Values {
         };
         match self {
             _ if null => Value::Null,
-            Self::Integers(array) => Value::Integer(array.as_primitive::<Int64Type>().value(row)),
+            Self::Integers(array, bits) => {
+                Value::Integer(array.as_primitive::<Int64Type>().value(row), *bits)
+            }
+            Self::Decimals(array) => Value::Decimal(array.as_string::<i32>().value(row).to_owned()),
             Self::Floats(array) => Value::Float(array.as_primitive::<Float64Type>().value(row)),
             Self::Booleans(array) => Value::Boolean(array.as_boolean().value(row)),
             Self::Texts(array) => Value::Text(array.as_string::<i32>().value(row).to_owned()),
@@ -108,9 +129,25 @@ fn printf(call: &Call) -> Result<ArrayRef> {
     let values = (1..call.len())
         .map(|index| Values::new(&call.array(index)?))
         .collect::<Result<Vec<_>>>()?;
+    let apply = |format: &str, values: &[Value]| {
+        formatted(format, values).unwrap_or_else(|| {
+            Err(exec_datafusion_err!(
+                "the format '{}' does not fit its values; use %s for any value, %d for an integer, \
+                 %f for another number, and %% for a percent sign",
+                shortened(format)
+            ))
+        })
+    };
+    let samples: Vec<Value> = values.iter().map(Values::sample).collect();
+    let formats = Parsed::new(format.constant, |row| {
+        let format = format.get(row)?;
+        Some(apply(format, &samples).map(|_| format))
+    })?;
     try_texts(call.rows, |row, out| {
         let values: Vec<Value> = values.iter().map(|values| values.get(row)).collect();
-        Some(formatted(format.get(row)?, &values)?.map(|text| put(out, &text)))
+        formats.with(row, |format| {
+            Some(apply(format, &values).map(|text| put(out, &text)))
+        })
     })
 }
 
@@ -233,28 +270,32 @@ impl Specifier {
             ('s' | 'd' | 'x' | 'o' | 'f' | 'e' | 'g' | 'c', Value::Null) => {
                 self.cut("null".to_owned())
             }
-            ('s', Value::Integer(value)) => self.cut(value.to_string()),
+            ('s', Value::Integer(value, _)) => self.cut(value.to_string()),
             ('s', Value::Float(value)) => {
                 let mut text = String::new();
                 floating::write_f64(&mut text, *value);
                 self.cut(text)
             }
             ('s', Value::Boolean(value)) => self.cut(value.to_string()),
-            ('s', Value::Text(value)) => self.cut(value.clone()),
-            ('c', Value::Integer(value)) => {
+            ('s', Value::Text(value) | Value::Decimal(value)) => self.cut(value.clone()),
+            ('c', Value::Integer(value, _)) => {
                 char::from_u32(u32::try_from(*value).ok()?)?.to_string()
             }
-            ('d', Value::Integer(value)) => {
+            ('d', Value::Integer(value, _)) => {
                 return self.number(value.unsigned_abs().to_string(), *value < 0);
             }
-            ('x', Value::Integer(value)) => return self.bits(*value, format!("{value:x}")),
-            ('o', Value::Integer(value)) => return self.bits(*value, format!("{value:o}")),
-            ('f', Value::Float(value)) if value.is_finite() => {
-                let (computed, zeros) = self.fraction();
-                let digits = format!("{:.*}{zeros}", computed, value.abs());
-                return self.number(digits, value.is_sign_negative());
+            ('x' | 'o', Value::Integer(value, bits)) => {
+                return self.bits(value.cast_unsigned() & (u64::MAX >> (64 - bits)));
             }
-            ('e', Value::Float(value)) if value.is_finite() => {
+            ('f' | 'e', Value::Float(value)) if !value.is_finite() => {
+                let mut text = String::new();
+                floating::write_f64(&mut text, *value);
+                text
+            }
+            ('f', Value::Float(value)) => return self.fixed(&value.to_string()),
+            ('f', Value::Decimal(value)) => return self.fixed(value),
+            ('e', Value::Decimal(value)) => return self.write(&Value::Float(value.parse().ok()?)),
+            ('e', Value::Float(value)) => {
                 let (computed, zeros) = self.fraction();
                 let plain = format!("{:.*e}", computed, value.abs());
                 let (digits, exponent) = plain.split_once('e')?;
@@ -310,14 +351,35 @@ impl Specifier {
         self.cased(self.padded(text)?)
     }
 
-    /// Negative numbers as the bits of the type that holds them.
-    fn bits(&self, value: i64, wide: String) -> Option<String> {
-        let text = match i32::try_from(value) {
-            Ok(small) if value < 0 && self.conversion.eq_ignore_ascii_case(&'x') => {
-                format!("{small:x}")
-            }
-            Ok(small) if value < 0 => format!("{small:o}"),
-            _ => wide,
+    /// A number in decimal digits, rounded half up to the precision.
+    fn fixed(&self, text: &str) -> Option<String> {
+        let unsigned = text.trim_start_matches('-');
+        let (whole, fraction) = unsigned.split_once('.').unwrap_or((unsigned, ""));
+        let precision = self.precision.unwrap_or(6);
+        let kept = fraction
+            .chars()
+            .chain(std::iter::repeat('0'))
+            .take(precision);
+        let mut digits: String = whole.chars().chain(kept).collect();
+        if fraction.as_bytes().get(precision) >= Some(&b'5') {
+            let nines = digits.len() - digits.trim_end_matches('9').len();
+            digits.truncate(digits.len() - nines);
+            let last = digits.pop().unwrap_or('0');
+            digits.push(char::from(last as u8 + 1));
+            digits.push_str(&"0".repeat(nines));
+        }
+        if precision > 0 {
+            digits.insert(digits.len() - precision, '.');
+        }
+        self.number(digits, text.starts_with('-'))
+    }
+
+    /// The bits of an integer in hexadecimal or octal digits.
+    fn bits(&self, value: u64) -> Option<String> {
+        let text = if self.conversion.eq_ignore_ascii_case(&'x') {
+            format!("{value:x}")
+        } else {
+            format!("{value:o}")
         };
         let prefix = match (self.has('#'), self.conversion.to_ascii_lowercase()) {
             (true, 'x') => "0x",
@@ -361,11 +423,11 @@ mod tests {
                 args!["%05d|%-5s|%x", 42, "ab", 255],
                 "00042|ab   |ff",
             ),
-            ("PRINTF", args!["%s %s", "a"], "NULL"),
-            ("PRINTF", args!["%d", "a"], "NULL"),
+            ("PRINTF", args!["%s %s", "a"], "ERROR"),
+            ("PRINTF", args!["%d", "a"], "ERROR"),
             ("PRINTF", args!["%s", null(STRING)], "null"),
             ("PRINTF", args![null(STRING), 1], "NULL"),
-            ("PRINTF", args!["%s", date("2020-01-01")], "18262"),
+            ("PRINTF", args!["%s", date("2020-01-01")], "2020-01-01"),
             ("PRINTF", args!["%,d %+d", 1234567, 5], "1,234,567 +5"),
             (
                 "PRINTF",
@@ -379,10 +441,13 @@ mod tests {
                 args!["%S %b %B", "a", true, null(T::Int)],
                 "A true FALSE",
             ),
-            ("PRINTF", args!["%d", dec("1.5", 3, 1)], "NULL"),
-            ("PRINTF", args!["%q", 1], "NULL"),
-            ("PRINTF", args!["%", 1], "NULL"),
+            ("PRINTF", args!["%d", dec("1.5", 3, 1)], "ERROR"),
+            ("PRINTF", args!["%q", 1], "ERROR"),
+            ("PRINTF", args!["%", 1], "ERROR"),
             ("PRINTF", args!["%x", -1], "ffffffff"),
+            ("PRINTF", args!["%x", -1i64], "ffffffffffffffff"),
+            ("PRINTF", args!["%.2f", dec("-99.995", 5, 3)], "-100.00"),
+            ("PRINTF", args!["%.0f %.1f", 2.5, f64::NAN], "3 NaN"),
         ]);
     }
 }

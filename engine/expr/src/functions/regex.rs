@@ -1,20 +1,21 @@
-//! The REGEXP functions. As in Flink, an invalid pattern is treated like NULL.
+//! The REGEXP functions.
 
 use std::rc::Rc;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, ListBuilder, StringBuilder};
 use arrow::datatypes::{DataType, Int32Type};
-use datafusion_common::{Result, internal_err};
+use datafusion_common::{Result, exec_err, internal_err};
 use weir_dataflow::types::{LogicalField, LogicalType};
 
-use super::call::{Call, Numbers, Text, built_bytes, put, try_booleans, try_numbers, try_texts};
+use super::call::{Call, Text, built_bytes, put, try_booleans, try_numbers, try_texts};
 use super::function::Function;
-use super::params::{Argument, Param, Returns};
+use super::params::Param;
+use super::parsed::Parsed;
 use crate::coerce::types::STRING;
 use crate::size;
 use crate::value::chars::length;
-use crate::value::regex::{Regex, check_supported};
+use crate::value::regex::Regex;
 
 use LogicalType as T;
 
@@ -23,117 +24,106 @@ const THREE: &[Param] = &[Param::Text, Param::Text, Param::Text];
 const EXTRACT: &[Param] = &[Param::Text, Param::Text, Param::Int];
 
 pub(super) fn functions() -> Vec<Function> {
-    let text = || Returns::Rule(|arguments| checked(arguments, STRING));
-    let number = || Returns::Rule(|arguments| checked(arguments, T::Int));
-    let boolean = Returns::Rule(|arguments| checked(arguments, T::Boolean));
-    let list = Returns::Rule(|arguments| {
-        let element = LogicalField::nullable(STRING);
-        checked(arguments, T::Array(Box::new(element)))
-    });
-    vec![
-        Function::new("REGEXP", TWO, boolean, regexp),
-        Function::new("REGEXP_EXTRACT", EXTRACT, text(), extract).optional(1),
-        Function::new("REGEXP_EXTRACT_ALL", EXTRACT, list, extract_all).optional(1),
-        Function::new("REGEXP_REPLACE", THREE, text(), replace),
-        Function::new("REGEXP_COUNT", TWO, number(), count),
-        Function::new("REGEXP_INSTR", TWO, number(), instr),
-        Function::new("REGEXP_SUBSTR", TWO, text(), extract),
-    ]
-}
-
-/// The result type, unless the pattern is a literal that is not supported.
-fn checked(arguments: &[Argument], result: LogicalType) -> Result<LogicalType> {
-    if let Some(pattern) = arguments.get(1).and_then(Argument::text) {
-        check_supported(pattern)?;
-    }
-    Ok(result)
+    let list = T::Array(Box::new(LogicalField::nullable(STRING)));
+    let functions = [
+        Function::new("REGEXP", TWO, T::Boolean, regexp),
+        Function::new("REGEXP_REPLACE", THREE, STRING, replace),
+        Function::new("REGEXP_COUNT", TWO, T::Int, count),
+        Function::new("REGEXP_INSTR", TWO, T::Int, instr),
+        Function::new("REGEXP_SUBSTR", TWO, STRING, extract),
+    ];
+    let with_group = [
+        Function::new("REGEXP_EXTRACT", EXTRACT, STRING, extract),
+        Function::new("REGEXP_EXTRACT_ALL", EXTRACT, list, extract_all),
+    ];
+    let with_group = with_group.map(|function| function.optional(1).parsing(&[1, 2]));
+    functions
+        .into_iter()
+        .map(|function| function.parsing(&[1]))
+        .chain(with_group)
+        .collect()
 }
 
 /// The text and the pattern of each row.
 struct Inputs<'a> {
     texts: Text<'a>,
-    patterns: Text<'a>,
-    /// The compiled pattern, if it is constant and valid.
-    constant: Option<Rc<Regex>>,
+    patterns: Parsed<'a, Rc<Regex>>,
 }
 
 impl<'a> Inputs<'a> {
     fn new(call: &'a Call) -> Result<Self> {
-        let (texts, patterns) = (call.text(0)?, call.text(1)?);
-        let constant = patterns.literal();
         Ok(Self {
-            texts,
-            patterns,
-            constant: constant.map(Regex::cached).transpose()?.flatten(),
+            texts: call.text(0)?,
+            patterns: Parsed::text(call.text(1)?, Regex::cached)?,
         })
     }
 
-    /// `None` if an input is NULL, the pattern is invalid or `search` finds nothing.
+    /// `None` if an input is NULL or `search` finds nothing.
     fn search<R>(
         &self,
         row: usize,
         search: impl FnOnce(&Regex, &'a str) -> Result<Option<R>>,
     ) -> Option<Result<R>> {
         let text = self.texts.get(row)?;
-        if self.patterns.constant {
-            return search(self.constant.as_ref()?, text).transpose();
-        }
-        let regex = Regex::cached(self.patterns.get(row)?).transpose()?;
-        regex.and_then(|regex| search(&regex, text)).transpose()
+        self.patterns
+            .with(row, |regex| search(regex, text).transpose())
+    }
+
+    /// The third argument, which must be a group of the pattern.
+    fn groups(&'a self, call: &'a Call, default: i32) -> Result<Parsed<'a, usize>> {
+        let groups = call.optional::<Int32Type>(2)?;
+        let is_constant = matches!(self.patterns, Parsed::Constant(_))
+            && groups.as_ref().is_none_or(|groups| groups.constant);
+        Parsed::new(is_constant, move |row| {
+            let group = groups
+                .as_ref()
+                .map_or(Some(default), |groups| groups.get(row))?;
+            self.patterns.with(row, |regex| {
+                Some(match usize::try_from(group) {
+                    Ok(group) if group <= regex.groups() => Ok(group),
+                    _ => exec_err!(
+                        "the regular expression has no group {group}; put a part of it in \
+                         parentheses, or use group 0 for the whole match"
+                    ),
+                })
+            })
+        })
     }
 }
 
-/// `None` for NULL and for a negative number.
-fn group_at(groups: &Option<Numbers<'_, Int32Type>>, row: usize, default: usize) -> Option<usize> {
-    match groups {
-        Some(groups) => usize::try_from(groups.get(row)?).ok(),
-        None => Some(default),
-    }
-}
-
-/// FALSE for an empty or invalid pattern.
 fn regexp(call: &Call) -> Result<ArrayRef> {
     let inputs = Inputs::new(call)?;
     try_booleans(call.rows, |row| {
-        if inputs
-            .texts
-            .get(row)
-            .and(inputs.patterns.get(row))?
-            .is_empty()
-        {
-            return Some(Ok(false));
-        }
-        let found = inputs.search(row, |regex, text| regex.is_match(text).map(Some));
-        found.or(Some(Ok(false)))
+        inputs.search(row, |regex, text| regex.is_match(text).map(Some))
     })
 }
 
 /// The first match, or a group of it; NULL if there is none.
 fn extract(call: &Call) -> Result<ArrayRef> {
-    let (inputs, groups) = (Inputs::new(call)?, call.optional::<Int32Type>(2)?);
+    let inputs = Inputs::new(call)?;
+    let groups = inputs.groups(call, 0)?;
     try_texts(call.rows, |row, out| {
-        let group = group_at(&groups, row, 0)?;
-        inputs.search(row, |regex, text| {
-            let part = regex.find(text, 0, group)?.and_then(|(_, part)| part);
-            Ok(part.map(|part| put(out, &text[part])))
+        groups.with(row, |group| {
+            inputs.search(row, |regex, text| {
+                let part = regex.find(text, 0, *group)?.and_then(|(_, part)| part);
+                Ok(part.map(|part| put(out, &text[part])))
+            })
         })
     })
 }
 
 /// That group (the first, if none is named) of all matches.
 fn extract_all(call: &Call) -> Result<ArrayRef> {
-    let (inputs, groups) = (Inputs::new(call)?, call.optional::<Int32Type>(2)?);
+    let inputs = Inputs::new(call)?;
+    let groups = inputs.groups(call, 1)?;
     let DataType::List(item) = &call.returns else {
         return internal_err!("the result type of REGEXP_EXTRACT_ALL must be an ARRAY");
     };
     let mut builder = ListBuilder::new(StringBuilder::new()).with_field(Arc::clone(item));
     for row in 0..call.rows {
-        let found = group_at(&groups, row, 1).and_then(|group| {
+        let found = groups.with(row, |group| {
             inputs.search(row, |regex, text| {
-                if group > regex.groups() {
-                    return Ok(None);
-                }
-                for found in regex.find_all(text, group) {
+                for found in regex.find_all(text, *group) {
                     let part = found?.1.map(|part| &text[part]);
                     builder.values().append_option(part);
                     size::check(built_bytes(builder.values()))?;
@@ -244,13 +234,13 @@ mod tests {
                 args!["foothebar", "foo([\\d]+)", 1],
                 "NULL",
             ),
-            ("REGEXP_EXTRACT", args![null(STRING), "foo", 2], "NULL"),
+            ("REGEXP_EXTRACT", args![null(STRING), "(foo)", 1], "NULL"),
             (
                 "REGEXP_EXTRACT",
                 args!["foothebar", null(STRING), 2],
                 "NULL",
             ),
-            ("REGEXP_EXTRACT", args!["foothebar", "foo", 3], "NULL"),
+            ("REGEXP_EXTRACT", args!["foothebar", "foo", 3], "ERROR"),
             (
                 "REGEXP_EXTRACT",
                 args!["https://x.y/z&channel_id=42", "(&|^)channel_id=([^&]*)", 2],
@@ -258,8 +248,8 @@ mod tests {
             ),
             ("REGEXP_EXTRACT", args!["x", lit("(?=x)")], ""),
             ("REGEXP_EXTRACT", args!["x", lit("\\Gx")], "ERROR"),
-            ("REGEXP_EXTRACT", args!["x", lit("(")], "NULL"),
-            ("REGEXP", args!["x", lit("(")], "FALSE"),
+            ("REGEXP_EXTRACT", args!["x", "("], "ERROR"),
+            ("REGEXP", args!["x", "("], "ERROR"),
             (
                 "REGEXP_EXTRACT_ALL",
                 args!["100-200, 300-400", "(\\d+)-(\\d+)", 1],
@@ -270,10 +260,10 @@ mod tests {
                 args!["100-200", "(\\d+)-(\\d+)"],
                 "[100]",
             ),
-            ("REGEXP_EXTRACT_ALL", args!["100-200", "(\\d+)", 5], "NULL"),
+            ("REGEXP_EXTRACT_ALL", args!["100-200", "(\\d+)", 5], "ERROR"),
             ("REGEXP", args!["100-200", "(\\d+)"], "TRUE"),
             ("REGEXP", args!["abc-def", "(\\d+)"], "FALSE"),
-            ("REGEXP", args!["abc", ""], "FALSE"),
+            ("REGEXP", args!["abc", ""], "TRUE"),
             ("REGEXP", args![null(STRING), "x"], "NULL"),
             ("REGEXP", args!["٣", "\\d"], "FALSE"),
             ("REGEXP", args!["a.b", "\\Qa.b\\E"], "TRUE"),

@@ -13,6 +13,7 @@ use weir_dataflow::types::{LogicalField, LogicalType};
 use super::call::{Call, built_bytes, numbers, substrings, try_numbers};
 use super::function::Function;
 use super::params::Param;
+use super::parsed::Parsed;
 use super::string::is_string;
 use crate::coerce::types::STRING;
 use crate::size;
@@ -42,11 +43,13 @@ pub(super) fn functions() -> Vec<Function> {
             .optional(1)
             .strict(),
         Function::new("INSTR", INSTR, T::Int, instr)
+            .parsing(&[3])
             .optional(2)
             .strict(),
         Function::new("SPLIT_INDEX", SPLIT_INDEX, STRING, split_index),
         Function::new("SPLIT", TWO, text_list, split).strict(),
         Function::new("STR_TO_MAP", THREE, text_map, str_to_map)
+            .parsing(&[1, 2])
             .optional(2)
             .strict(),
     ]
@@ -90,33 +93,34 @@ fn instr(call: &Call) -> Result<ArrayRef> {
         call.optional::<Int32Type>(2)?,
         call.optional::<Int32Type>(3)?,
     );
+    let is_constant = which.as_ref().is_none_or(|which| which.constant);
+    let which = Parsed::new(is_constant, |row| {
+        Some(
+            match which.as_ref().map_or(Some(1), |which| which.get(row))? {
+                which @ 1.. => Ok(which),
+                other => {
+                    exec_err!("the occurrence argument of INSTR must be positive, not {other}")
+                }
+            },
+        )
+    })?;
     try_numbers::<Int32Type>(call.rows, |row| {
         let (text, part) = (text.get(row)?, part.get(row)?);
-        let start = match &start {
-            Some(start) => start.get(row)?,
-            None => 1,
-        };
-        let which = match &which {
-            Some(which) => which.get(row)?,
-            None => 1,
-        };
-        if which <= 0 {
-            return Some(exec_err!(
-                "the occurrence argument of INSTR must be positive, not {which}"
-            ));
-        }
-        Some(Ok(match start {
-            0 => 0,
-            1.. => nth_position(text, part, start as usize - 1, which) as i32,
-            _ => {
-                let reversed = |text: &str| text.chars().rev().collect::<String>();
-                let from = start.unsigned_abs() as usize - 1;
-                match nth_position(&reversed(text), &reversed(part), from, which) {
-                    0 => 0,
-                    found => (length(text) + 2 - found - length(part)) as i32,
+        let start = start.as_ref().map_or(Some(1), |start| start.get(row))?;
+        which.with(row, |&which| {
+            Some(Ok(match start {
+                0 => 0,
+                1.. => nth_position(text, part, start as usize - 1, which) as i32,
+                _ => {
+                    let reversed = |text: &str| text.chars().rev().collect::<String>();
+                    let from = start.unsigned_abs() as usize - 1;
+                    match nth_position(&reversed(text), &reversed(part), from, which) {
+                        0 => 0,
+                        found => (length(text) + 2 - found - length(part)) as i32,
+                    }
                 }
-            }
-        }))
+            }))
+        })
     })
 }
 
@@ -259,7 +263,8 @@ fn split(call: &Call) -> Result<ArrayRef> {
 /// "a=1,b=2"; both delimiters are regular expressions; a later entry replaces an earlier one of the same key.
 fn str_to_map(call: &Call) -> Result<ArrayRef> {
     let text = call.text(0)?;
-    let (pairs, keys) = (call.optional_text(1)?, call.optional_text(2)?);
+    let pairs = Parsed::text_or(call.optional_text(1)?, ",", Regex::cached)?;
+    let keys = Parsed::text_or(call.optional_text(2)?, "=", Regex::cached)?;
     let names = MapFieldNames {
         entry: "entries".to_owned(),
         key: "key".to_owned(),
@@ -268,16 +273,14 @@ fn str_to_map(call: &Call) -> Result<ArrayRef> {
     let mut builder = MapBuilder::new(Some(names), StringBuilder::new(), StringBuilder::new())
         .with_values_field(Field::new("value", DataType::Utf8, true));
     for row in 0..call.rows {
-        let pair = pairs.as_ref().map_or(Some(","), |text| text.get(row));
-        let key = keys.as_ref().map_or(Some("="), |text| text.get(row));
-        let (Some(text), Some(pair), Some(key)) = (text.get(row), pair, key) else {
+        let found = pairs.with(row, |pair| {
+            keys.with(row, |key| Some(entries(text.get(row)?, pair, key)))
+        });
+        let Some(found) = found else {
             builder.append(false)?;
             continue;
         };
-        let (Some(pair), Some(key)) = (Regex::cached(pair)?, Regex::cached(key)?) else {
-            return exec_err!("the delimiters of STR_TO_MAP must be valid regular expressions");
-        };
-        for (name, value) in entries(text, &pair, &key)? {
+        for (name, value) in found? {
             builder.keys().append_value(name);
             builder.values().append_option(value);
         }

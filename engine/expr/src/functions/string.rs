@@ -4,7 +4,7 @@ use std::collections::{HashMap, HashSet};
 
 use arrow::array::{ArrayRef, StringBuilder};
 use arrow::datatypes::{DataType, Int32Type, Int64Type};
-use datafusion_common::{Result, plan_err};
+use datafusion_common::{Result, exec_err, plan_err};
 use weir_dataflow::types::LogicalType;
 
 use super::call::{
@@ -12,6 +12,7 @@ use super::call::{
 };
 use super::function::Function;
 use super::params::{Argument, Param, Returns};
+use super::parsed::Parsed;
 use super::whole_buffer;
 use crate::coerce::types::{STRING, is_integer};
 use crate::value::chars::{length, offset};
@@ -65,10 +66,13 @@ pub(super) fn functions() -> Vec<Function> {
         Function::new("LEFT", TEXT_INT, STRING, left).strict(),
         Function::new("RIGHT", TEXT_INT, STRING, right).strict(),
         Function::new("OVERLAY", OVERLAY, STRING, overlay)
+            .parsing(&[3])
             .optional(1)
             .strict(),
         Function::new("ASCII", ONE, T::Int, ascii).strict(),
-        Function::new("CHR", &[Param::BigInt], STRING, chr).strict(),
+        Function::new("CHR", &[Param::BigInt], STRING, chr)
+            .strict()
+            .parsing(&[0]),
         Function::new("CONCAT", ONE, STRING, concat)
             .variadic()
             .strict(),
@@ -105,20 +109,18 @@ fn change_case(
     })
 }
 
-/// Words are of ASCII letters and digits; all other characters stand between words and stay as they are (Calcite's `initcap`).
+/// A word consists of letters and digits.
 fn initcap(call: &Call) -> Result<ArrayRef> {
     let text = call.text(0)?;
     texts(call.rows, |row, out| {
         let mut inside = false;
         for c in text.get(row)?.chars() {
-            put_char(
-                out,
-                match inside {
-                    true => c.to_ascii_lowercase(),
-                    false => c.to_ascii_uppercase(),
-                },
-            );
-            inside = c.is_ascii_alphanumeric();
+            if inside {
+                c.to_lowercase().for_each(|lower| put_char(out, lower));
+            } else {
+                c.to_uppercase().for_each(|upper| put_char(out, upper));
+            }
+            inside = c.is_alphanumeric();
         }
         Some(())
     })
@@ -180,7 +182,7 @@ fn trim_byte(text: &str, byte: u8, start: bool, end: bool) -> &str {
     &rest[..rest.len() - trailing]
 }
 
-/// NULL for a negative length and an empty padding. The length counts UTF-16 code units, as in Flink.
+/// NULL for a negative length and an empty padding.
 fn pad(call: &Call, before: bool) -> Result<ArrayRef> {
     let (text, size, fill) = (
         call.text(0)?,
@@ -190,41 +192,19 @@ fn pad(call: &Call, before: bool) -> Result<ArrayRef> {
     try_texts(call.rows, |row, out| {
         let (text, size, fill) = (text.get(row)?, size.get(row)?, fill.get(row)?);
         let size = usize::try_from(size).ok()?;
-        let missing = size.saturating_sub(code_units(text));
-        let fill_units = code_units(fill);
-        let copies = missing.checked_div(fill_units)?;
+        let (missing, fill_length) = (size.saturating_sub(length(text)), length(fill));
+        let copies = missing.checked_div(fill_length)?;
+        let kept = &text[..offset(text, size)];
         if !before {
-            put_code_units(out, text, size);
+            put(out, kept);
         }
         let filled = put_copies(out, fill, copies);
-        put_code_units(out, fill, missing % fill_units);
+        put(out, &fill[..offset(fill, missing % fill_length)]);
         if before {
-            put_code_units(out, text, size);
+            put(out, kept);
         }
         Some(filled)
     })
-}
-
-fn code_units(text: &str) -> usize {
-    match text.is_ascii() {
-        true => text.len(),
-        false => text.encode_utf16().count(),
-    }
-}
-
-/// The start of a text. Half of a surrogate pair becomes '?', as when Java encodes it.
-fn put_code_units(out: &mut StringBuilder, text: &str, mut units: usize) {
-    if text.is_ascii() {
-        return put(out, &text[..units.min(text.len())]);
-    }
-    for (at, c) in text.char_indices() {
-        if c.len_utf16() > units {
-            put(out, &text[..at]);
-            return put(out, &"?"[..units]);
-        }
-        units -= c.len_utf16();
-    }
-    put(out, text);
 }
 
 fn put_copies(out: &mut StringBuilder, text: &str, copies: usize) -> Result<()> {
@@ -349,47 +329,62 @@ fn right(call: &Call) -> Result<ArrayRef> {
     })
 }
 
-/// A start outside of the text changes nothing; a length beyond its end, or a negative one, cuts all behind.
+/// A start before the text changes nothing, so that it can be the result of POSITION.
 fn overlay(call: &Call) -> Result<ArrayRef> {
     let (text, part) = (call.text(0)?, call.text(1)?);
     let start = call.primitive::<Int64Type>(2)?;
-    let count = call.optional::<Int64Type>(3)?;
-    texts(call.rows, |row, out| {
+    let counts = match call.optional::<Int64Type>(3)? {
+        None => Parsed::Constant(Some(None)),
+        Some(counts) => Parsed::new(counts.constant, move |row| {
+            let count = usize::try_from(counts.get(row)?).map(Some);
+            Some(count.or_else(|_| exec_err!("the length of OVERLAY must not be negative")))
+        })?,
+    };
+    try_texts(call.rows, |row, out| {
         let (text, part, start) = (text.get(row)?, part.get(row)?, start.get(row)?);
-        let size = length(text) as i64;
-        let count = match &count {
-            Some(count) => count.get(row)?,
-            None => length(part) as i64,
-        };
-        if start <= 0 || start > size {
-            put(out, text);
-            return Some(());
-        }
-        put(out, &text[..offset(text, (start - 1) as usize)]);
-        put(out, part);
-        if count > 0 && start.saturating_add(count) <= size {
-            put(out, &text[offset(text, (start - 1 + count) as usize)..]);
-        }
-        Some(())
+        counts.with(row, |count| {
+            if let Ok(start @ 1..) = usize::try_from(start) {
+                let (kept, rest) = text.split_at(offset(text, start - 1));
+                put(out, kept);
+                put(out, part);
+                put(
+                    out,
+                    &rest[offset(rest, count.unwrap_or_else(|| length(part)))..],
+                );
+            } else {
+                put(out, text);
+            }
+            Some(Ok(()))
+        })
     })
 }
 
 fn ascii(call: &Call) -> Result<ArrayRef> {
     let text = call.text(0)?;
     numbers::<Int32Type>(call.rows, |row| {
-        let first = text.get(row)?.as_bytes().first();
-        Some(first.map_or(0, |byte| i32::from(*byte as i8)))
+        Some(
+            text.get(row)?
+                .chars()
+                .next()
+                .map_or(0, |first| first as i32),
+        )
     })
 }
 
 fn chr(call: &Call) -> Result<ArrayRef> {
     let codes = call.primitive::<Int64Type>(0)?;
-    texts(call.rows, |row, out| {
+    let characters = Parsed::new(codes.constant, |row| {
         let code = codes.get(row)?;
-        if code >= 0 {
-            put_char(out, char::from((code & 0xFF) as u8));
-        }
-        Some(())
+        Some(match u32::try_from(code).ok().and_then(char::from_u32) {
+            Some(character) => Ok(character),
+            None => exec_err!("{code} is not the code point of a Unicode character"),
+        })
+    })?;
+    try_texts(call.rows, |row, out| {
+        characters.with(row, |character| {
+            put_char(out, *character);
+            Some(Ok(()))
+        })
     })
 }
 
@@ -493,7 +488,7 @@ mod tests {
     use crate::testing::*;
 
     #[test]
-    fn texts_as_in_flink() {
+    fn strings() {
         check(vec![
             (
                 "UPPER",
@@ -577,8 +572,9 @@ mod tests {
             ("OVERLAY", args!["xxxxxtest", "xxxx", 6, 2], "xxxxxxxxxst"),
             ("OVERLAY", args!["123456789", "It", -1, 4], "123456789"),
             ("OVERLAY", args!["123456789", "abc", 2, 100], "1abc"),
-            ("OVERLAY", args!["123456789", "abc", 2, -1], "1abc"),
-            ("OVERLAY", args!["123456789", "abc", 100, -1], "123456789"),
+            ("OVERLAY", args!["123456789", "abc", 2, -1], "ERROR"),
+            ("OVERLAY", args!["123456789", "abc", 100, 1], "123456789abc"),
+            ("OVERLAY", args!["123", "abc", 2, 0], "1abc23"),
             (
                 "OVERLAY",
                 args!["This is a test String.", "It", 1, 4],
@@ -589,8 +585,12 @@ mod tests {
             ("ASCII", args![""], "0"),
             ("ASCII", args![null(STRING)], "NULL"),
             ("CHR", args![97], "a"),
-            ("CHR", args![353], "a"),
-            ("CHR", args![-1], ""),
+            ("CHR", args![353], "š"),
+            ("CHR", args![-1], "ERROR"),
+            ("CHR", args![0xD800], "ERROR"),
+            ("ASCII", args!["€"], "8364"),
+            ("INITCAP", args!["élan MÜLLER"], "Élan Müller"),
+            ("LPAD", args!["😀", 3, "😎"], "😎😎😀"),
             ("CONCAT", args!["AA", "BB", "CC"], "AABBCC"),
             ("CONCAT", args!["xx", null(STRING)], "NULL"),
             ("CONCAT", args!["a", 1], "ERROR"),

@@ -1,15 +1,18 @@
 //! Fields of dates and times, TIMESTAMPADD and TIMESTAMPDIFF. TIMESTAMP_LTZ is read as UTC: with another session zone coercion casts first.
 
+use std::cell::OnceCell;
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::datatypes::{
     DataType, DurationMillisecondType, Field, Int32Type, Int64Type, IntervalYearMonthType,
 };
-use datafusion_common::{Result, exec_err, internal_datafusion_err, plan_err};
+use datafusion_common::{
+    DataFusionError, Result, exec_datafusion_err, exec_err, internal_datafusion_err, plan_err,
+};
 use weir_dataflow::types::LogicalType;
 
-use super::call::{Call, numbers};
+use super::call::{Call, numbers, try_numbers};
 use super::function::{Function, Kernel};
 use super::params::{Argument, Param, Returns};
 use super::unit::Unit;
@@ -26,7 +29,9 @@ const DIFF: &[Param] = &[Param::Text, Param::Temporal, Param::Temporal];
 
 pub(super) fn functions() -> Vec<Function> {
     let field = |name, kernel: Kernel| {
-        Function::new(name, ONE, Returns::Rule(field_result), kernel).strict()
+        Function::new(name, ONE, Returns::Rule(field_result), kernel)
+            .strict()
+            .parsing(&[])
     };
     vec![
         field("YEAR", |call| extract_from(call, 0, Unit::Year)),
@@ -41,15 +46,21 @@ pub(super) fn functions() -> Vec<Function> {
         field("SECOND", |call| extract_from(call, 0, Unit::Second)),
         Function::new("EXTRACT", EXTRACT, Returns::Rule(extract_result), extract)
             .alias("__extract")
-            .strict(),
-        Function::new("TIMESTAMPADD", ADD, Returns::Rule(add_result), add),
-        Function::new("TIMESTAMPDIFF", DIFF, T::Int, diff),
+            .strict()
+            .parsing(&[0]),
+        Function::new("TIMESTAMPADD", ADD, Returns::Rule(add_result), add)
+            .parsing(&[0])
+            .fallible(),
+        Function::new("TIMESTAMPDIFF", DIFF, T::Int, diff)
+            .parsing(&[0])
+            .fallible(),
         Function::new(
             "__difference",
             &[Param::Temporal, Param::Temporal, Param::Text],
             Returns::Rule(difference_result),
             difference,
-        ),
+        )
+        .fallible(),
     ]
 }
 
@@ -61,12 +72,48 @@ fn unit_of(argument: &Argument) -> Result<Unit> {
     }
 }
 
-fn literal_unit(call: &Call) -> Result<Unit> {
-    let name = call.literal(0)?;
+/// The unit that an argument names, which must have a length.
+pub(super) fn unit_of_length(call: &Call, index: usize) -> Result<Unit> {
+    let name = call.literal(index)?;
     match Unit::parse(name) {
-        Some(unit) => Ok(unit),
-        None => exec_err!("unknown time unit '{name}'"),
+        Some(unit) if unit.nanos().or(unit.months()).is_some() => Ok(unit),
+        _ => exec_err!("{name} is not a length of time; use a unit such as DAY or HOUR"),
     }
+}
+
+pub(super) fn out_of_range() -> DataFusionError {
+    exec_datafusion_err!("the date or time is out of the range of its type")
+}
+
+pub(super) fn result_type(call: &Call) -> Result<LogicalType> {
+    LogicalType::from_field(&Field::new("", call.returns.clone(), true))
+        .ok_or_else(|| internal_datafusion_err!("{} is not a SQL type", call.returns))
+}
+
+/// The result of a call from points. One that the result's type cannot hold is an error.
+pub(super) fn try_points(
+    call: &Call,
+    point: impl Fn(usize) -> Option<Result<Point>>,
+) -> Result<ArrayRef> {
+    let target = result_type(call)?;
+    let fits = |point: Point| match target {
+        T::Date => i32::try_from(point.day).is_ok(),
+        T::Timestamp(..=3) | T::TimestampLtz(..=3) => point.to_units(1_000).is_some(),
+        T::Timestamp(..=6) | T::TimestampLtz(..=6) => point.to_units(1_000_000).is_some(),
+        T::Timestamp(_) | T::TimestampLtz(_) => point.to_units(1_000_000_000).is_some(),
+        _ => true,
+    };
+    let failure = OnceCell::new();
+    let column = from_points(call.rows, &target, |row| {
+        let error = match point(row)? {
+            Ok(point) if fits(point) => return Some(point),
+            Ok(_) => out_of_range(),
+            Err(error) => error,
+        };
+        failure.get_or_init(|| error);
+        None
+    });
+    failure.into_inner().map_or(column, Err)
 }
 
 /// HOUR and its like take an interval, too.
@@ -82,24 +129,29 @@ fn field_result(arguments: &[Argument]) -> Result<LogicalType> {
 }
 
 fn extract_result(arguments: &[Argument]) -> Result<LogicalType> {
-    let unit = unit_of(&arguments[0])?;
+    unit_of(&arguments[0])?;
     let from = &arguments[1].logical_type;
     if !is_temporal(from) && !is_interval(from) && *from != T::Null {
         return plan_err!("EXTRACT takes a DATE, TIME, TIMESTAMP or INTERVAL, not {from}");
-    }
-    if is_interval(from) && unit.nanos().is_none() && unit.months().is_none() {
-        return plan_err!("cannot extract {unit:?} from an INTERVAL");
     }
     Ok(T::BigInt)
 }
 
 fn extract(call: &Call) -> Result<ArrayRef> {
-    extract_from(call, 1, literal_unit(call)?)
+    let name = call.literal(0)?;
+    match Unit::parse(name) {
+        Some(unit) => extract_from(call, 1, unit),
+        None => exec_err!("unknown time unit '{name}'"),
+    }
 }
 
 fn extract_from(call: &Call, index: usize, unit: Unit) -> Result<ArrayRef> {
     let array = call.array(index)?;
+    let is_of_date = unit != Unit::Epoch && unit.nanos().is_none_or(|nanos| nanos >= NANOS_PER_DAY);
     match array.data_type() {
+        DataType::Time32(_) if is_of_date => {
+            return exec_err!("cannot extract {unit:?} from a TIME");
+        }
         DataType::Null => return numbers::<Int64Type>(call.rows, |_| None),
         DataType::Duration(_) | DataType::Interval(_) => return extract_interval(&array, unit),
         // The hot ones: a whole number of milliseconds.
@@ -119,7 +171,6 @@ fn extract_from(call: &Call, index: usize, unit: Unit) -> Result<ArrayRef> {
         _ => {}
     }
     let read = points(array.as_ref())?;
-    let is_of_date = unit != Unit::Epoch && unit.nanos().is_none_or(|it| it >= NANOS_PER_DAY);
     // Consecutive rows mostly have the same date.
     let mut last: Option<(i64, i64)> = None;
     numbers::<Int64Type>(call.rows, |row| {
@@ -132,14 +183,16 @@ fn extract_from(call: &Call, index: usize, unit: Unit) -> Result<ArrayRef> {
 }
 
 fn extract_interval(array: &ArrayRef, unit: Unit) -> Result<ArrayRef> {
+    if unit.nanos().or(unit.months()).is_none() {
+        return exec_err!("cannot extract {unit:?} from an INTERVAL");
+    }
     let result = match array.data_type() {
         DataType::Interval(_) => {
             let months = array.as_primitive::<IntervalYearMonthType>();
             months.unary::<_, Int64Type>(|months| match unit {
-                Unit::Year => i64::from(months / 12),
                 Unit::Quarter => i64::from(months % 12 / 3 + 1),
                 Unit::Month => i64::from(months % 12),
-                _ => 0,
+                _ => unit.months().map_or(0, |length| i64::from(months) / length),
             })
         }
         _ => {
@@ -151,6 +204,8 @@ fn extract_interval(array: &ArrayRef, unit: Unit) -> Result<ArrayRef> {
                 Unit::Minute => millis / 60_000 % 60,
                 Unit::Second => millis / 1000 % 60,
                 Unit::Millisecond => millis % 1000,
+                Unit::Microsecond => millis % 1000 * 1_000,
+                Unit::Nanosecond => millis % 1000 * 1_000_000,
                 _ => 0,
             })
         }
@@ -206,27 +261,21 @@ fn add_result(arguments: &[Argument]) -> Result<LogicalType> {
 }
 
 fn add(call: &Call) -> Result<ArrayRef> {
-    let unit = literal_unit(call)?;
-    let target = LogicalType::from_field(&Field::new("", call.returns.clone(), true))
-        .ok_or_else(|| internal_datafusion_err!("{} is not a SQL type", call.returns))?;
+    let unit = unit_of_length(call, 0)?;
     let amount = call.primitive::<Int64Type>(1)?;
     let array = call.array(2)?;
     let read = points(array.as_ref())?;
-    let time_only = matches!(target, T::Time(_));
-    from_points(call.rows, &target, |row| {
-        let moved = moved(read(row)?, amount.get(row)?, unit)?;
-        Some(if time_only {
-            Point { day: 0, ..moved }
-        } else {
-            moved
-        })
+    try_points(call, |row| {
+        Some(moved(read(row)?, amount.get(row)?, unit).ok_or_else(out_of_range))
     })
 }
 
+/// `None` if the calendar's arithmetic would overflow.
 fn moved(point: Point, amount: i64, unit: Unit) -> Option<Point> {
     if let Some(months) = unit.months() {
+        let months = i32::try_from(months.checked_mul(amount)?).ok()?;
         return Some(Point {
-            day: calendar::add_months(point.day, months.checked_mul(amount)?),
+            day: calendar::add_months(point.day, months.into()),
             nanos: point.nanos,
         });
     }
@@ -236,27 +285,31 @@ fn moved(point: Point, amount: i64, unit: Unit) -> Option<Point> {
         return Some(Point { nanos, ..point });
     }
     Some(Point {
-        day: point.day + i64::try_from(nanos.div_euclid(per_day)).ok()?,
+        day: i64::try_from(i128::from(point.day) + nanos.div_euclid(per_day)).ok()?,
         nanos: i64::try_from(nanos.rem_euclid(per_day)).ok()?,
     })
 }
 
 /// Whole units from the first to the second.
 fn diff(call: &Call) -> Result<ArrayRef> {
-    let unit = literal_unit(call)?;
+    let unit = unit_of_length(call, 0)?;
     let (from, to) = (call.array(1)?, call.array(2)?);
     let (from, to): (PointReader, PointReader) = (points(from.as_ref())?, points(to.as_ref())?);
-    numbers::<Int32Type>(call.rows, |row| {
+    try_numbers::<Int32Type>(call.rows, |row| {
         let (from, to) = (from(row)?, to(row)?);
-        Some(match unit.months() {
-            Some(months) => months_between(from, to) / months,
+        let count = match unit.months() {
+            Some(months) => i128::from(months_between(from, to) / months),
             None => {
-                let per_day = i128::from(MILLIS_PER_DAY) * 1_000_000;
-                let nanos =
-                    i128::from(to.day - from.day) * per_day + i128::from(to.nanos - from.nanos);
-                (nanos / i128::from(unit.nanos()?)) as i64
+                let days = i128::from(to.day - from.day);
+                let nanos = days * i128::from(NANOS_PER_DAY) + i128::from(to.nanos - from.nanos);
+                nanos / i128::from(unit.nanos()?)
             }
-        } as i32)
+        };
+        Some(i32::try_from(count).map_err(|_| {
+            exec_datafusion_err!(
+                "the difference {count} is out of the range of INT; use a larger unit"
+            )
+        }))
     })
 }
 
@@ -274,30 +327,26 @@ fn difference(call: &Call) -> Result<ArrayRef> {
     let (later, earlier): (PointReader, PointReader) =
         (points(later.as_ref())?, points(earlier.as_ref())?);
     if matches!(call.returns, DataType::Interval(_)) {
-        return numbers::<IntervalYearMonthType>(call.rows, |row| {
-            i32::try_from(months_between(earlier(row)?, later(row)?)).ok()
+        return try_numbers::<IntervalYearMonthType>(call.rows, |row| {
+            let months = months_between(earlier(row)?, later(row)?);
+            Some(i32::try_from(months).map_err(|_| out_of_range()))
         });
     }
-    numbers::<DurationMillisecondType>(call.rows, |row| {
-        Some(later(row)?.millis() - earlier(row)?.millis())
+    try_numbers::<DurationMillisecondType>(call.rows, |row| {
+        let millis = later(row)?.millis().checked_sub(earlier(row)?.millis());
+        Some(millis.ok_or_else(out_of_range))
     })
 }
 
-/// As in Flink, the time of day is only ever a reason to subtract a month, also from a negative result.
+/// The most months that can be added to the earlier point without passing the later one.
 fn months_between(from: Point, to: Point) -> i64 {
-    let months = months_between_days(from.day, to.day);
-    let is_short = calendar::add_months(from.day, months) == to.day && to.nanos < from.nanos;
-    months - i64::from(is_short)
-}
-
-fn months_between_days(from: i64, to: i64) -> i64 {
-    if to < from {
-        return -months_between_days(to, from);
+    if (to.day, to.nanos) < (from.day, from.nanos) {
+        return -months_between(to, from);
     }
-    let (from_year, from_month, _) = calendar::civil(from);
-    let (to_year, to_month, _) = calendar::civil(to);
+    let (from_year, from_month, _) = calendar::civil(from.day);
+    let (to_year, to_month, _) = calendar::civil(to.day);
     let months = (to_year - from_year) * 12 + i64::from(to_month) - i64::from(from_month);
-    months - i64::from(calendar::add_months(from, months) > to)
+    months - i64::from((calendar::add_months(from.day, months), from.nanos) > (to.day, to.nanos))
 }
 
 #[cfg(test)]
@@ -305,6 +354,41 @@ mod tests {
     use weir_dataflow::types::LogicalType as T;
 
     use crate::testing::*;
+
+    #[test]
+    fn overflows_and_units_without_a_meaning_fail() {
+        let (first, last) = (|| ts("1900-01-01 00:00:00"), || ts("2100-01-01 00:00:00"));
+        let nanos = || of("2200-01-01 00:00:00", T::Timestamp(9));
+        check(vec![
+            (
+                "TIMESTAMPDIFF",
+                args![lit("SECOND"), first(), last()],
+                "ERROR",
+            ),
+            ("TIMESTAMPDIFF", args![lit("DOW"), first(), last()], "ERROR"),
+            (
+                "TIMESTAMPADD",
+                args![lit("YEAR"), i64::MAX, first()],
+                "ERROR",
+            ),
+            ("TIMESTAMPADD", args![lit("DAY"), i64::MAX, last()], "ERROR"),
+            (
+                "TIMESTAMPADD",
+                args![lit("DAY"), i32::MAX, date("2000-01-01")],
+                "ERROR",
+            ),
+            ("TIMESTAMPADD", args![lit("YEAR"), 100, nanos()], "ERROR"),
+            ("FLOOR", args![first(), lit("EPOCH")], "ERROR"),
+            ("YEAR", args![of("13:14:15", T::Time(0))], "ERROR"),
+            ("DAYOFWEEK", args![day_time(1)], "ERROR"),
+            ("EXTRACT", args![lit("DECADE"), months(250)], "2"),
+            (
+                "EXTRACT",
+                args![lit("MICROSECOND"), day_time(1500)],
+                "500000",
+            ),
+        ]);
+    }
 
     #[test]
     fn fields_of_times() {

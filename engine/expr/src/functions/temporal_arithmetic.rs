@@ -26,8 +26,11 @@ pub(super) fn shift(
         && array.data_type() != &call.returns
     {
         // A TIMESTAMP(0) gets the digits that the interval has.
-        let array = arrow::compute::cast(array, &call.returns)?;
-        return shift_array(call, &array, constant, interval, sign);
+        let widened = arrow::compute::cast(array, &call.returns)?;
+        if widened.null_count() > array.null_count() {
+            return Err(super::temporal::out_of_range());
+        }
+        return shift_array(call, &widened, constant, interval, sign);
     }
     shift_array(call, array, constant, interval, sign)
 }

@@ -1,43 +1,43 @@
 //! FLOOR and CEIL of dates and times TO a unit.
 
 use arrow::array::ArrayRef;
-use arrow::datatypes::Field;
-use datafusion_common::{Result, exec_err, internal_datafusion_err};
+use datafusion_common::Result;
 use weir_dataflow::types::LogicalType;
 
 use super::call::Call;
+use super::temporal::{result_type, try_points, unit_of_length};
 use super::unit::Unit;
-use crate::cast::temporal::{from_points, points};
+use crate::cast::temporal::points;
 use crate::value::calendar::{self, Point};
 use crate::value::zone::Zone;
 
 /// Argument 0 brought down to the start of the unit named by argument 1, or up to the next one.
 pub(super) fn round_to_unit(call: &Call, up: bool) -> Result<ArrayRef> {
-    let name = call.literal(1)?;
-    let Some(unit) = Unit::parse(name) else {
-        return exec_err!("unsupported time unit {name} for FLOOR or CEIL");
-    };
-    let target = LogicalType::from_field(&Field::new("", call.returns.clone(), true))
-        .ok_or_else(|| internal_datafusion_err!("{} is not a SQL type", call.returns))?;
+    let (unit, target) = (unit_of_length(call, 1)?, result_type(call)?);
     let array = call.array(0)?;
     let read = points(array.as_ref())?;
     let zone = match (&target, call.len()) {
         (LogicalType::TimestampLtz(_), 3) => super::cast::zone(call.literal(2)?)?,
         _ => Zone::Utc,
     };
-    from_points(call.rows, &target, |row| {
+    let is_of_days = unit
+        .nanos()
+        .is_none_or(|nanos| nanos >= calendar::NANOS_PER_DAY);
+    try_points(call, |row| {
         let instant = read(row)?;
         let point = zone.local(instant);
         let low = floor(point, unit)?;
-        // From weeks on only the day counts. That a DATE goes up to the next day even so is Flink's way.
-        let whole = match (unit, &target) {
-            (Unit::Day, LogicalType::Date) => false,
-            _ if unit.nanos().is_none() || unit == Unit::Week => low.day == point.day,
-            _ => low == point,
+        let rounded = if up && low != point {
+            next(low, unit)?
+        } else {
+            low
         };
-        let rounded = if up && !whole { next(low, unit)? } else { low };
-        // Back by the offset of the instant that was rounded, as Flink does it, also over a change of the clocks.
-        Some(rounded.minus(zone.offset_at(instant.millis())))
+        // Midnight may have another offset. An hour that comes twice must keep its own.
+        Some(Ok(if is_of_days {
+            zone.instant(rounded)
+        } else {
+            rounded.minus(zone.offset_at(instant.millis()))
+        }))
     })
 }
 

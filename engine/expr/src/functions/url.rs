@@ -1,19 +1,23 @@
 //! PARSE_URL, URL_ENCODE and URL_DECODE, as `java.net.URL` and `URLEncoder` do it: nothing is normalised.
 
 use arrow::array::ArrayRef;
-use datafusion_common::Result;
+use datafusion_common::{Result, exec_err};
 
-use super::call::{Call, put, put_char, texts};
+use super::call::{Call, put, put_char, texts, try_texts};
 use super::function::Function;
 use super::params::Param;
+use super::parsed::Parsed;
 use crate::coerce::types::STRING;
+use crate::error::shortened;
 
 const ONE: &[Param] = &[Param::Text];
 const PARSE: &[Param] = &[Param::Text, Param::Text, Param::Text];
 
 pub(super) fn functions() -> Vec<Function> {
     vec![
-        Function::new("PARSE_URL", PARSE, STRING, parse_url).optional(1),
+        Function::new("PARSE_URL", PARSE, STRING, parse_url)
+            .optional(1)
+            .parsing(&[1]),
         Function::new("URL_ENCODE", ONE, STRING, encode).strict(),
         Function::new("URL_DECODE", ONE, STRING, decode),
     ]
@@ -24,6 +28,8 @@ struct Url<'a> {
     protocol: &'a str,
     authority: &'a str,
     path: &'a str,
+    /// The path and the query.
+    file: &'a str,
     query: Option<&'a str>,
     reference: Option<&'a str>,
 }
@@ -40,6 +46,7 @@ impl<'a> Url<'a> {
             Some((rest, reference)) => (rest, Some(reference)),
             None => (rest, None),
         };
+        let with_query = rest;
         let (rest, query) = match rest.split_once('?') {
             Some((rest, query)) => (rest, Some(query)),
             None => (rest, None),
@@ -52,6 +59,7 @@ impl<'a> Url<'a> {
             protocol,
             authority,
             path,
+            file: &with_query[rest.len() - path.len()..],
             query,
             reference,
         })
@@ -81,37 +89,42 @@ impl<'a> Url<'a> {
     }
 }
 
+type Part = for<'a> fn(&Url<'a>) -> Option<&'a str>;
+
+fn part(name: &str, has_key: bool) -> Result<Part> {
+    Ok(match name {
+        "QUERY" => |url| url.query,
+        _ if has_key => return exec_err!("PARSE_URL takes a key only with the part 'QUERY'"),
+        "HOST" => |url| Some(url.host()),
+        "PATH" => |url| Some(url.path),
+        "REF" => |url| url.reference,
+        "PROTOCOL" => |url| Some(url.protocol),
+        "AUTHORITY" => |url| Some(url.authority),
+        "USERINFO" => |url| url.user_info(),
+        "FILE" => |url| Some(url.file),
+        _ => {
+            return exec_err!(
+                "a URL has no part '{}'; use HOST, PATH, QUERY, REF, PROTOCOL, AUTHORITY, FILE or \
+                 USERINFO",
+                shortened(name)
+            );
+        }
+    })
+}
+
 fn parse_url(call: &Call) -> Result<ArrayRef> {
-    let (url, part) = (call.text(0)?, call.text(1)?);
-    let key = call.optional_text(2)?;
-    texts(call.rows, |row, out| {
-        let (url, part) = (Url::parse(url.get(row)?)?, part.get(row)?);
-        if let Some(key) = &key {
-            let key = key.get(row)?;
-            if part != "QUERY" {
-                return None;
-            }
-            put(out, url.parameter(key)?);
-            return Some(());
-        }
-        match part {
-            "HOST" => put(out, url.host()),
-            "PATH" => put(out, url.path),
-            "QUERY" => put(out, url.query?),
-            "REF" => put(out, url.reference?),
-            "PROTOCOL" => put(out, url.protocol),
-            "AUTHORITY" => put(out, url.authority),
-            "USERINFO" => put(out, url.user_info()?),
-            "FILE" => {
-                put(out, url.path);
-                if let Some(query) = url.query {
-                    put_char(out, '?');
-                    put(out, query);
-                }
-            }
-            _ => return None,
-        }
-        Some(())
+    let (urls, keys) = (call.text(0)?, call.optional_text(2)?);
+    let parts = Parsed::text(call.text(1)?, |name| part(name, keys.is_some()))?;
+    try_texts(call.rows, |row, out| {
+        let url = Url::parse(urls.get(row)?)?;
+        parts.with(row, |part| {
+            let found = match keys {
+                Some(keys) => url.parameter(keys.get(row)?),
+                None => part(&url),
+            };
+            put(out, found?);
+            Some(Ok(()))
+        })
     })
 }
 
@@ -150,7 +163,7 @@ fn decode(call: &Call) -> Result<ArrayRef> {
                 other => other,
             });
         }
-        put(out, &String::from_utf8_lossy(&bytes));
+        put(out, str::from_utf8(&bytes).ok()?);
         Some(())
     })
 }
@@ -232,6 +245,9 @@ mod tests {
             ("URL_ENCODE", args!["a b&ä"], "a+b%26%C3%A4"),
             ("URL_DECODE", args!["a+b%26%C3%A4"], "a b&ä"),
             ("URL_DECODE", args!["%zz"], "NULL"),
+            ("URL_DECODE", args!["%E4"], "NULL"),
+            ("PARSE_URL", args!["http://a/b", "PORT"], "ERROR"),
+            ("PARSE_URL", args!["http://a/b?k=1", "HOST", "k"], "ERROR"),
         ]);
     }
 }

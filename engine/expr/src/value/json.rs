@@ -10,16 +10,10 @@ use serde::de::IgnoredAny;
 use super::decimal;
 use super::json_document::{Document, is_too_deep};
 
-/// Whether the text starts with a JSON value. What stands behind the value does not matter, as in Flink.
-pub(crate) fn is_valid(text: &str) -> bool {
-    first_value(text).is_some()
-}
-
-/// The JSON value at the start of the text. As in Flink, one that is nested too deeply is not valid.
-pub(crate) fn first_value(text: &str) -> Option<&str> {
-    let mut values = serde_json::Deserializer::from_str(text).into_iter::<IgnoredAny>();
-    values.next()?.ok()?;
-    Some(text.get(..values.byte_offset())?.trim()).filter(|value| !is_too_deep(value))
+/// The text without the white space around it, if it is one JSON value that is not nested too deeply.
+pub(crate) fn valid(text: &str) -> Option<&str> {
+    serde_json::from_str::<IgnoredAny>(text).ok()?;
+    Some(text.trim_ascii()).filter(|value| !is_too_deep(value))
 }
 
 /// The characters of a quoted string; `None` if it is none.
@@ -171,11 +165,10 @@ mod tests {
     }
 
     #[test]
-    fn a_text_may_go_on_behind_its_value() {
-        assert_eq!(first_value(" {\"a\": 1} x"), Some("{\"a\": 1}"));
-        assert_eq!(first_value("1 2"), Some("1"));
-        for text in ["", "x", "01", "{\"a\":1", "{a:1}"] {
-            assert_eq!(first_value(text), None, "{text}");
+    fn a_text_is_one_value() {
+        assert_eq!(valid(" {\"a\": 1}\n"), Some("{\"a\": 1}"));
+        for text in ["", "x", "1 2", "{} x", "01", "{\"a\":1", "{a:1}"] {
+            assert_eq!(valid(text), None, "{text}");
         }
     }
 

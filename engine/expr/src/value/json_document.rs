@@ -37,6 +37,10 @@ impl<'a> Document<'a> {
         }
     }
 
+    pub fn root(&self) -> &'a str {
+        self.text
+    }
+
     pub fn with_work_limit(self, bytes: usize) -> Self {
         self.work_left.set(bytes);
         self

@@ -28,7 +28,8 @@ pub(crate) fn index(text: &str, entries: &mut Vec<Entry>) -> bool {
     };
     let is_indexed = text.len() <= TEXT_BYTES
         && matches!(scanner.peek(), Some(b'{' | b'['))
-        && scanner.value((0, 0), 0).is_some();
+        && scanner.value((0, 0), 0).is_some()
+        && scanner.peek().is_none();
     if !is_indexed {
         entries.truncate(first);
     }
@@ -277,7 +278,7 @@ mod tests {
             "$[2].b",
             "$[0][0]",
         ];
-        let paths = paths.map(Path::parse);
+        let paths = paths.map(|path| Path::parse(path).unwrap());
         assert!(paths.iter().all(Path::is_direct));
         let damage = [
             "\"", "\\", ",", ":", "{", "}", "[", "]", "0", "-", ".", "e", " ", "\t", "u",

@@ -7,6 +7,7 @@ use weir_common::limits::VALUE_BYTES;
 use super::json;
 use super::json_document::Document;
 use super::json_filter::Filter;
+use super::json_function::PathFunction;
 use super::json_index::Indexed;
 
 /// A path may read this many bytes, plus [`PASSES`] times the text. Only steps that multiply each
@@ -18,7 +19,7 @@ const RESULTS: usize = 4_000_000;
 const PATH_BYTES: usize = 1 << 20;
 
 /// A step of a path.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone)]
 enum Step {
     Keys(Vec<String>),
     Indexes(Vec<i64>),
@@ -28,8 +29,7 @@ enum Step {
     /// `..`: the value and everything in it.
     Deep,
     Filter(Filter),
-    /// `.length()`
-    Length,
+    Function(PathFunction),
 }
 
 /// What a path does where there is nothing, or what is no JSON.
@@ -46,39 +46,51 @@ pub(crate) enum Mode {
 pub(crate) enum Found<'a> {
     /// A value that is not null; of a path that may have several results, their array.
     Value(Cow<'a, str>),
+    /// To JSON's null.
+    Null,
+    /// To an empty array of results.
+    NoResults,
     /// To nothing, in a lax way.
     Empty,
-    /// To nothing, in a strict way; or the text or the path is malformed.
+    /// To nothing, in a strict way; or the text is malformed.
     Error,
     /// The path takes too much work or has too many results.
     TooMuch,
 }
 
+/// Why a text is not a path.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum PathError {
+    #[error("it is longer than 1 MiB")]
+    TooLong,
+    #[error(
+        "expected steps such as $.name, $['a name'], $[0], $[*], $..name, $[?(@.n > 1)] or \
+         $.list.sum(); see docs/reference/functions.md#json-paths"
+    )]
+    Syntax,
+}
+
 /// A compiled path.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone)]
 pub(crate) struct Path {
     mode: Mode,
-    /// `None`: what stands there is no path.
-    steps: Option<Vec<Step>>,
-    is_too_long: bool,
+    steps: Vec<Step>,
     /// Each step is one key, or one index from the start of an array.
     is_direct: bool,
 }
 
 impl Path {
-    /// A malformed path is found out where it is followed: the mode says what becomes of it then.
-    pub fn parse(text: &str) -> Self {
-        let (mode, text) = mode(text);
-        let is_too_long = text.len() > PATH_BYTES;
-        let steps = if is_too_long { None } else { steps(text) };
-        Self {
-            mode,
-            is_too_long,
-            is_direct: steps
-                .as_ref()
-                .is_some_and(|steps| steps.iter().all(Step::is_direct)),
-            steps,
+    pub fn parse(text: &str) -> Result<Self, PathError> {
+        if text.len() > PATH_BYTES {
+            return Err(PathError::TooLong);
         }
+        let (mode, text) = mode(text);
+        let steps = steps(text).ok_or(PathError::Syntax)?;
+        Ok(Self {
+            mode,
+            is_direct: steps.iter().all(Step::is_direct),
+            steps,
+        })
     }
 
     pub fn is_lax(&self) -> bool {
@@ -87,20 +99,19 @@ impl Path {
 
     /// Follows the path through a text.
     pub fn find<'a>(&self, text: &'a str) -> Found<'a> {
-        if self.is_too_long {
+        let Some(root) = json::valid(text) else {
+            return self.outcome(None);
+        };
+        let document = Document::new(root).with_work_limit(WORK_BYTES + PASSES * root.len());
+        let found = follow(&document, root, &self.steps);
+        if document.is_exhausted() {
             return Found::TooMuch;
         }
-        let mut found = None;
-        if let (Some(steps), Some(root)) = (&self.steps, json::first_value(text)) {
-            let document = Document::new(root).with_work_limit(WORK_BYTES + PASSES * root.len());
-            found = follow(&document, root, steps);
-            if document.is_exhausted() {
-                return Found::TooMuch;
-            }
-            // A lax path that can have several results always gives their array.
-            if self.is_lax() && !steps.iter().all(Step::is_definite) {
-                found.get_or_insert(Cow::Borrowed("[]"));
-            }
+        // A lax path that can have several results always gives their array.
+        let is_empty = found.as_ref().map_or(self.is_lax(), |found| found == "[]");
+        let has_function = matches!(self.steps.last(), Some(Step::Function(_)));
+        if is_empty && !has_function && !self.steps.iter().all(Step::is_definite) {
+            return Found::NoResults;
         }
         self.outcome(found)
     }
@@ -112,25 +123,27 @@ impl Path {
 
     /// The same as [`Self::find`], for a direct path.
     pub fn find_indexed<'a>(&self, root: Indexed<'_, 'a>) -> Found<'a> {
-        let found = self
-            .steps
-            .iter()
-            .flatten()
-            .try_fold(root, |value, step| match step {
-                Step::Keys(keys) => value.member(keys.first()?),
-                Step::Indexes(indexes) => value.element(usize::try_from(*indexes.first()?).ok()?),
-                _ => None,
-            });
+        let found = self.steps.iter().try_fold(root, |value, step| match step {
+            Step::Keys(keys) => value.member(keys.first()?),
+            Step::Indexes(indexes) => value.element(usize::try_from(*indexes.first()?).ok()?),
+            _ => None,
+        });
         self.outcome(found.map(|value| Cow::Borrowed(value.text())))
     }
 
     fn outcome<'a>(&self, found: Option<Cow<'a, str>>) -> Found<'a> {
         match found {
-            Some(value) if value != "null" => Found::Value(value),
+            Some(value) if value == "null" => Found::Null,
+            Some(value) => Found::Value(value),
             _ if self.mode == Mode::Lax => Found::Empty,
             _ => Found::Error,
         }
     }
+}
+
+/// Of any text, whether or not a path follows.
+pub(crate) fn is_lax(text: &str) -> bool {
+    mode(text).0 == Mode::Lax
 }
 
 fn mode(text: &str) -> (Mode, &str) {
@@ -149,9 +162,9 @@ fn mode(text: &str) -> (Mode, &str) {
 /// The steps behind `$`; a path without it begins there, too.
 fn steps(text: &str) -> Option<Vec<Step>> {
     let text = text.trim();
-    match text.strip_prefix('$') {
+    match text.strip_prefix(['$', '@']) {
         Some(rest) => steps_behind(rest),
-        None if text.is_empty() || text.starts_with('@') => None,
+        None if text.is_empty() => None,
         None => steps_behind(&format!(".{text}")),
     }
 }
@@ -170,7 +183,7 @@ pub(super) fn steps_of_filter(text: &str) -> Option<Steps> {
 }
 
 /// The steps of a path inside of a filter.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone)]
 pub(super) struct Steps(Vec<Step>);
 
 impl Steps {
@@ -213,8 +226,9 @@ fn name(text: &str) -> Option<(Step, &str)> {
     match name {
         "" => None,
         "*" => Some((Step::All, rest)),
-        "length()" | "size()" => Some((Step::Length, rest)),
-        _ if name.contains([' ', '(', ')']) => None,
+        _ if name.contains([' ', '(', ')']) => {
+            Some((Step::Function(PathFunction::parse(name)?), rest))
+        }
         _ => Some((Step::Keys(vec![name.to_owned()]), rest)),
     }
 }
@@ -272,7 +286,7 @@ impl Step {
     /// Has at most one result.
     fn is_definite(&self) -> bool {
         match self {
-            Self::Keys(_) | Self::Length => true,
+            Self::Keys(_) | Self::Function(_) => true,
             Self::Indexes(indexes) => indexes.len() == 1,
             Self::Slice(..) | Self::All | Self::Deep | Self::Filter(_) => false,
         }
@@ -284,6 +298,15 @@ fn follow<'a>(document: &Document<'_>, root: &'a str, steps: &[Step]) -> Option<
     let mut found = vec![Cow::Borrowed(root)];
     let mut definite = true;
     for step in steps {
+        // In `$.items[*].price.sum()`, the function takes all results as one array.
+        if let Step::Function(function) = step
+            && !definite
+            && !found.iter().any(|value| function.accepts(value))
+            && !(found.is_empty() && *function == PathFunction::Length)
+        {
+            found = vec![array(document, &found)?];
+            definite = true;
+        }
         definite &= step.is_definite();
         let mut next = Results {
             document,
@@ -304,13 +327,17 @@ fn follow<'a>(document: &Document<'_>, root: &'a str, steps: &[Step]) -> Option<
             }
         }
         found = next.values;
-        if found.is_empty() {
-            break;
+        if found.is_empty() && definite {
+            return None;
         }
     }
     if definite {
         return found.pop();
     }
+    array(document, &found)
+}
+
+fn array<'a>(document: &Document<'_>, found: &[Cow<'_, str>]) -> Option<Cow<'a, str>> {
     let bytes = found.iter().map(|part| part.len() + 1).sum();
     document.spend(if bytes > VALUE_BYTES {
         usize::MAX
@@ -378,15 +405,12 @@ impl<'a> Results<'_, 'a> {
             Step::Filter(filter) if object && filter.holds(document, value) => {
                 self.extend([Cow::Borrowed(value)]);
             }
-            Step::Length if object => {
-                self.extend([document.members(value).count().to_string().into()]);
-            }
-            Step::Length if array => self.extend([elements().count().to_string().into()]),
+            Step::Function(function) => self.extend(function.apply(document, value)),
             _ => {}
         }
     }
 
-    /// The recursion is as deep as the text, which [`json::first_value`] has limited.
+    /// The recursion is as deep as the text, which [`json::valid`] has limited.
     fn deep(&mut self, value: &'a str) {
         let document = self.document;
         self.extend([Cow::Borrowed(value)]);
@@ -426,7 +450,7 @@ mod tests {
     use super::*;
 
     fn found(path: &str, json: &str) -> Option<String> {
-        match Path::parse(path).find(json) {
+        match Path::parse(path).unwrap().find(json) {
             Found::Value(value) => Some(value.into_owned()),
             _ => None,
         }
@@ -463,21 +487,42 @@ mod tests {
     }
 
     #[test]
+    fn malformed_paths_are_refused() {
+        for path in [
+            "",
+            "$.",
+            "$.a b",
+            "$[",
+            "$[x]",
+            "$..",
+            "$.a.total()",
+            "$[?(@ =~ /(/)]",
+        ] {
+            assert_eq!(Path::parse(path).unwrap_err(), PathError::Syntax, "{path}");
+        }
+    }
+
+    #[test]
     fn the_mode_says_what_nothing_is() {
         for (path, json, expected) in [
             ("$.b", "{\"a\": 1}", Found::Error),
             ("strict $.b", "{\"a\": 1}", Found::Error),
             ("LAX $.b", "{\"a\": 1}", Found::Empty),
-            ("lax $.a", "{\"a\": null}", Found::Empty),
-            ("$.a", "{\"a\": null}", Found::Error),
+            ("lax $.a", "{\"a\": null}", Found::Null),
+            ("$.a", "{\"a\": null}", Found::Null),
             ("lax $.a", "no json", Found::Empty),
             ("lax a.b", "{}", Found::Empty),
             ("a.b", "{}", Found::Error),
-            ("$.", "{}", Found::Error),
-            ("$.a b", "{\"a b\": 1}", Found::Error),
-            ("$.a", "{\"a\": 1} and more", Found::Value("1".into())),
+            ("$.a", "{\"a\": 1} and more", Found::Error),
+            ("$[?(@ > 1)]", "[1]", Found::NoResults),
+            ("lax $.a[*]", "{}", Found::NoResults),
+            ("$.a", "{\"a\": []}", Found::Value("[]".into())),
         ] {
-            assert_eq!(Path::parse(path).find(json), expected, "{path} in {json}");
+            assert_eq!(
+                Path::parse(path).unwrap().find(json),
+                expected,
+                "{path} in {json}"
+            );
         }
     }
 }

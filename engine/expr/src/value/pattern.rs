@@ -6,11 +6,12 @@ use super::calendar::{self, Point};
 use super::digits::write as number;
 use super::pattern_date::weekday;
 use super::pattern_fixed::FixedLayout;
+use super::pattern_mistakes::{PatternError, Usage};
 use super::zone::Zone;
 use super::zone_names::short_name;
 
 /// Limits on a pattern, which may come from a column.
-pub(crate) const PATTERN_BYTES: usize = 4096;
+const PATTERN_BYTES: usize = 4096;
 const OPTIONAL_DEPTH: usize = 32;
 
 pub(super) const MONTHS: [&str; 12] = [
@@ -49,6 +50,15 @@ pub(super) enum Item {
 /// The letters of an offset from UTC: "Z", "+02", "+0200", "+02:00"; of z it is the name of a zone.
 const OFFSETS: [char; 4] = ['X', 'x', 'Z', 'z'];
 
+/// The class of Java whose rules a function follows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub(crate) enum Dialect {
+    /// `DateTimeFormatter`
+    Formatter,
+    /// `SimpleDateFormat`
+    Simple,
+}
+
 /// A compiled pattern.
 #[derive(Debug, Clone)]
 pub(crate) struct Pattern {
@@ -57,10 +67,9 @@ pub(crate) struct Pattern {
 }
 
 impl Pattern {
-    /// `None` for a pattern with letters that have no meaning here.
-    pub fn compile(pattern: &str) -> Option<Self> {
+    pub fn compile(pattern: &str, usage: Usage) -> Result<Self, PatternError> {
         if pattern.len() > PATTERN_BYTES {
-            return None;
+            return Err(PatternError::TooLarge);
         }
         let mut items = Vec::new();
         // What stands in front of each `[` that is open.
@@ -68,21 +77,25 @@ impl Pattern {
         let mut chars = pattern.chars().peekable();
         while let Some(c) = chars.next() {
             if c == '\'' {
-                items.push(Item::Literal(quoted(&mut chars)?));
+                items.push(Item::Literal(
+                    quoted(&mut chars).ok_or(PatternError::Unbalanced)?,
+                ));
             } else if c.is_ascii_alphabetic() {
                 let mut count = 1;
                 while chars.next_if_eq(&c).is_some() {
                     count += 1;
                 }
                 if !"GyuYMLdDFHhKkmsSnANaEecQqwW".contains(c) && !OFFSETS.contains(&c) {
-                    return None;
+                    return Err(PatternError::Letter(c));
                 }
                 items.push(Item::Field(c, count));
             } else if c == '[' {
                 outer.push(std::mem::take(&mut items));
-                (outer.len() <= OPTIONAL_DEPTH).then_some(())?;
+                if outer.len() > OPTIONAL_DEPTH {
+                    return Err(PatternError::TooLarge);
+                }
             } else if c == ']' {
-                items = closed(items, outer.pop()?);
+                items = closed(items, outer.pop().ok_or(PatternError::Unbalanced)?);
             } else {
                 match items.last_mut() {
                     Some(Item::Literal(text)) => text.push(c),
@@ -94,20 +107,20 @@ impl Pattern {
             items = closed(items, before);
         }
         let fixed = FixedLayout::of(&items);
-        Some(Self { items, fixed })
+        let compiled = Self { items, fixed };
+        compiled.check(usage).map(|()| compiled)
     }
 
-    /// Whether points can be written by it. Only a `zoned` point has an offset and the short name of a zone.
-    pub fn is_writable(&self, zoned: bool) -> bool {
-        fn all(items: &[Item], zoned: bool) -> bool {
-            items.iter().all(|item| match item {
-                Item::Field('x', _) | Item::Field('z', 4..) => false,
-                Item::Field(letter, _) => zoned || !OFFSETS.contains(letter),
-                Item::Literal(_) => true,
-                Item::Optional(items) => all(items, zoned),
+    /// Whether it has a letter for an offset or a zone.
+    pub fn has_offset(&self) -> bool {
+        fn any(items: &[Item]) -> bool {
+            items.iter().any(|item| match item {
+                Item::Field(letter, _) => OFFSETS.contains(letter),
+                Item::Literal(_) => false,
+                Item::Optional(items) => any(items),
             })
         }
-        all(&self.items, zoned)
+        any(&self.items)
     }
 
     /// The longest time in nanoseconds within which all points of an aligned interval have one text; `None` if there is none.
@@ -190,7 +203,9 @@ fn write(items: &[Item], out: &mut impl Write, point: Point, instant: Option<(Zo
             count
         };
         match letter {
-            'u' if instant.is_some() => number(out, calendar::iso_weekday(point.day).into(), count),
+            'u' if instant.is_some() && count < 4 => {
+                number(out, calendar::iso_weekday(point.day).into(), count)
+            }
             'F' if instant.is_some() => number(out, i64::from((day - 1) / 7 + 1), count),
             'F' => number(out, i64::from((day - 1) % 7 + 1), count),
             'G' => era(out, year, if instant.is_some() { 1 } else { count }),
@@ -232,7 +247,7 @@ fn write(items: &[Item], out: &mut impl Write, point: Point, instant: Option<(Zo
                 let before = i64::from(day) - 1;
                 number(out, (before + weekday(point.day - before)) / 7 + 1, count);
             }
-            // An offset; see `is_writable`.
+            // An offset; see `pattern_mistakes.rs`.
             _ => match instant {
                 Some((zone, utc)) if letter == 'z' => {
                     let _ = out.write_str(&short_name(zone, utc.millis()));
@@ -320,6 +335,10 @@ mod tests {
         calendar::parse_timestamp(text).unwrap()
     }
 
+    fn compile(pattern: &str) -> Pattern {
+        Pattern::compile(pattern, Usage::Write(Dialect::Simple)).unwrap()
+    }
+
     #[test]
     fn writes() {
         let at = point("2024-02-09 13:04:05.678");
@@ -337,18 +356,9 @@ mod tests {
             ("HH:mm[:ss[.SSS]]", "13:04:05.678"),
         ] {
             let mut out = String::new();
-            Pattern::compile(pattern).unwrap().write(&mut out, at);
+            compile(pattern).write(&mut out, at);
             assert_eq!(out, expected, "{pattern}");
         }
-        assert!(Pattern::compile("yyyy-bb").is_none());
-        assert!(Pattern::compile("'open").is_none());
-        assert!(Pattern::compile("yyyy]").is_none());
-        let offset = Pattern::compile("HH[XXX]").unwrap();
-        assert!(!offset.is_writable(false) && offset.is_writable(true));
-        assert!(Pattern::compile("HH z").unwrap().is_writable(true));
-        assert!(!Pattern::compile("HH zzzz").unwrap().is_writable(true));
-        assert!(Pattern::compile(&"[".repeat(1000)).is_none());
-        assert!(Pattern::compile(&"y".repeat(100_000)).is_none());
     }
 
     #[test]
@@ -363,7 +373,7 @@ mod tests {
             ("HH:mmXXX", 0, "13:04Z"),
         ] {
             let mut out = String::new();
-            let compiled = Pattern::compile(pattern).unwrap();
+            let compiled = compile(pattern);
             let zone = Zone::Fixed(chrono::FixedOffset::east_opt(ahead).unwrap());
             compiled.write_zoned(&mut out, zone.instant(at), zone);
             assert_eq!(out, expected, "{pattern}");
@@ -372,7 +382,7 @@ mod tests {
 
     #[test]
     fn granules() {
-        let granule = |pattern: &str| Pattern::compile(pattern).unwrap().granule();
+        let granule = |pattern: &str| compile(pattern).granule();
         assert_eq!(granule("yyyy-MM-dd"), Some(86_400_000_000_000));
         assert_eq!(granule("HH:mm"), Some(60_000_000_000));
         assert_eq!(granule("ss.SSS"), Some(1_000_000));

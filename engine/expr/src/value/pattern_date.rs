@@ -1,7 +1,6 @@
-//! Turns the date fields that a pattern has read into a day, by the rules of Java's two parsers.
+//! Turns the date fields that a pattern has read into a day.
 
 use super::calendar;
-use super::pattern_read::Unreadable;
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct DateFields {
@@ -19,73 +18,52 @@ pub(super) struct DateFields {
 }
 
 impl DateFields {
-    /// As `DateTimeFormatter` resolves them. If they do not make a date, Flink takes the year, month
-    /// and day as they are, from 1970-01-01 where one is missing. That is why `YYYY-MM-dd` gives a
-    /// day of 1970.
-    pub fn exact(&self) -> Result<i64, Unreadable> {
-        let Some(day) = self.resolved() else {
-            let (year, day) = (self.year.unwrap_or(1970), self.day.unwrap_or(1));
-            let found = clamped(year, self.month.unwrap_or(1), day);
-            let exists = |found: &i64| i64::from(calendar::civil(*found).2) == day;
-            return found.filter(exists).ok_or(Unreadable::NoSuchDay);
+    /// The first day that has all the fields; a missing year is 1970. `None` if there is none.
+    pub fn day(&self) -> Option<i64> {
+        let year = self.year.or(self.week_year).unwrap_or(1970);
+        let of_quarter = self.quarter.map(|quarter| quarter * 3 - 2);
+        let month = self.month.or(of_quarter).unwrap_or(1);
+        if year > 9999 || !(1..=12).contains(&month) {
+            return None;
+        }
+        let (new_year, first) = (
+            calendar::days(year, 1, 1),
+            calendar::days(year, month as u32, 1),
+        );
+        let day = match (self.day_of_year, self.week, self.day, self.week_of_month) {
+            (Some(day), ..) => new_year + day - 1,
+            (_, Some(week), None, _) => {
+                let start = calendar::days(self.week_year.unwrap_or(year), 1, 1);
+                let day = in_week(start, week, self.weekday.unwrap_or(0));
+                let is_open = self.weekday.is_none() && self.year.is_some();
+                if is_open { day.max(new_year) } else { day }
+            }
+            (.., Some(day), _) => first + day - 1,
+            (.., Some(week)) => in_week(first, week, self.weekday.unwrap_or(0)).max(first),
+            _ => first,
         };
-        let day = day.filter(|day| self.agree_with(*day));
-        day.ok_or(Unreadable::Mismatch)
-    }
-
-    /// `None` if too few fields are there, and `Some(None)` if one is out of range.
-    fn resolved(&self) -> Option<Option<i64>> {
-        if let (Some(year), Some(month), Some(day)) = (self.year, self.month, self.day) {
-            return Some(clamped(year, month, day));
-        }
-        if let (Some(year), Some(day)) = (self.year, self.day_of_year) {
-            return Some(Some(calendar::days(year, 1, 1) + day - 1));
-        }
-        let first = calendar::days(self.week_year?, 1, 1);
-        Some(Some(in_week(first, self.week?, self.weekday?)))
+        self.agree_with(day).then_some(day)
     }
 
     fn agree_with(&self, day: i64) -> bool {
-        let (year, month, _) = calendar::civil(day);
+        let (year, month, of_month) = calendar::civil(day);
         let (week_year, week) = calendar::us_week(day);
+        // A weekday says nothing about a day whose year is not known.
+        let has_day = self.day.or(self.day_of_year).or(self.week).is_some();
+        let is_known = has_day && self.year.or(self.week_year).is_some();
         let fields = [
             (self.year, year),
             (self.quarter, i64::from((month - 1) / 3 + 1)),
             (self.month, month.into()),
+            (self.day, of_month.into()),
             (self.day_of_year, calendar::day_of_year(day).into()),
             (self.week_year, week_year),
             (self.week, week.into()),
-            (self.weekday, weekday(day)),
+            (self.weekday.filter(|_| is_known), weekday(day)),
         ];
         let agrees = |(read, actual): (Option<i64>, i64)| read.is_none_or(|read| read == actual);
         fields.into_iter().all(agrees)
     }
-
-    /// As `SimpleDateFormat` resolves them: a field that is too large carries over, and a week-based
-    /// year overrides the month and the day.
-    pub fn loose(&self) -> i64 {
-        let weekday = self.weekday.unwrap_or(0);
-        if let Some(year) = self.week_year {
-            return in_week(calendar::days(year, 1, 1), self.week.unwrap_or(1), weekday);
-        }
-        let year = self.year.unwrap_or(1970);
-        let months = year * 12 + self.month.unwrap_or(1) - 1;
-        let month = calendar::days(months.div_euclid(12), months.rem_euclid(12) as u32 + 1, 1);
-        match (self.day_of_year, self.day, self.week, self.week_of_month) {
-            (Some(day), ..) => calendar::days(year, 1, 1) + day - 1,
-            (_, Some(day), ..) => month + day - 1,
-            (_, _, Some(week), _) => in_week(calendar::days(year, 1, 1), week, weekday),
-            (.., Some(week)) => in_week(month, week, weekday),
-            _ => month,
-        }
-    }
-}
-
-/// A day past the end of its month, up to 31, is the last one.
-fn clamped(year: i64, month: i64, day: i64) -> Option<i64> {
-    let (month, day) = (u32::try_from(month).ok()?, u32::try_from(day).ok()?);
-    let in_range = (1..=12).contains(&month) && (1..=31).contains(&day);
-    in_range.then(|| calendar::days(year, month, day.min(calendar::days_in_month(year, month))))
 }
 
 /// Week 1 contains the day `first`.

@@ -49,12 +49,12 @@ impl FixedLayout {
         (has_date && !has_empty).then_some(layout)
     }
 
-    /// Like [`Self::read`] for `SimpleDateFormat`, which ignores what follows the last field.
+    /// Like [`Self::read`] for `SimpleDateFormat`. A text may go on only behind a date without a time.
     pub fn read_start(&self, text: &str) -> Option<Point> {
         let (start, rest) = text.split_at_checked(self.length)?;
-        // It reads `S` as milliseconds, which is a fraction only with three digits.
-        let agrees = matches!(self.fields[FRACTION].len(), 0 | 3)
-            && !rest.starts_with(|c: char| c.is_ascii_digit());
+        let is_date = || self.fields[3..].iter().all(Range::is_empty);
+        let agrees =
+            rest.is_empty() || (is_date() && !rest.starts_with(|c: char| c.is_ascii_digit()));
         agrees.then(|| self.read(start))?
     }
 
@@ -87,6 +87,7 @@ mod tests {
     use rand::{RngExt, SeedableRng};
 
     use super::super::pattern::Pattern;
+    use super::super::pattern_mistakes::Usage;
     use super::*;
     use crate::testing::mutated;
 
@@ -100,7 +101,7 @@ mod tests {
             "dd/MM/yyyy ss.SSSSSS",
             "yyyy年MM月dd日 mm.S",
         ] {
-            let pattern = Pattern::compile(source).unwrap();
+            let pattern = Pattern::compile(source, Usage::Read).unwrap();
             let layout = pattern.fixed.as_ref().unwrap();
             let general = Pattern {
                 fixed: None,

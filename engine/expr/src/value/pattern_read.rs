@@ -3,34 +3,48 @@
 use weir_common::clock::Clock;
 
 use super::calendar::{self, MILLIS_PER_DAY, NANOS_PER_DAY, Point};
-use super::pattern::{Item, MONTHS, Pattern, WEEKDAYS};
+use super::pattern::{Dialect, Item, MONTHS, Pattern, WEEKDAYS};
 use super::pattern_date::DateFields;
-use super::zone_names;
+use super::zone::Zone;
+use super::zone_names::{self, short_name};
 
-/// How closely a text has to follow the pattern.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Reading {
-    /// `DateTimeFormatter`
-    Exact,
-    /// `SimpleDateFormat`
-    Loose,
-}
-
-impl Reading {
+impl Dialect {
     /// Whether a text is that name; `SimpleDateFormat` takes it in any case.
     fn is(self, text: &str, name: &str) -> bool {
-        text == name || (self == Self::Loose && text.eq_ignore_ascii_case(name))
+        text == name || (self == Self::Simple && text.eq_ignore_ascii_case(name))
     }
 }
 
-/// What the start of a text says.
+/// What a text says.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Start {
+pub(crate) struct Reading {
     pub point: Point,
     /// How far its clocks are ahead of UTC, in milliseconds, if it says so.
     pub offset: Option<i64>,
     /// The name that gave the offset. Several zones may use it.
-    pub zone_name: Option<&'static str>,
+    zone_name: Option<&'static str>,
+}
+
+impl Reading {
+    /// The instant by the text's own offset. Without one it is `local`, the instant in `zone`.
+    pub fn instant(self, zone: Zone, local: Point) -> Point {
+        // A name such as CST means `zone` if that uses it.
+        let is_local = |name: &str| name == short_name(zone, local.millis());
+        match self.offset {
+            Some(offset) if !self.zone_name.is_some_and(is_local) => self.point.minus(offset),
+            _ => local,
+        }
+    }
+}
+
+impl From<Point> for Reading {
+    fn from(point: Point) -> Self {
+        Self {
+            point,
+            offset: None,
+            zone_name: None,
+        }
+    }
 }
 
 /// Why a text is not a point.
@@ -38,55 +52,42 @@ pub(crate) struct Start {
 pub(crate) enum Unreadable {
     /// It does not follow the pattern. Flink then tries the default format.
     Mismatch,
-    /// It follows the pattern, but names a day such as 1970-02-29.
-    NoSuchDay,
+    /// It follows the pattern, but names a day or a time that does not exist.
+    Impossible,
 }
 
 impl Pattern {
-    /// Reads a text as `DateTimeFormatter` does (TO_TIMESTAMP): all of it, each number with as many digits as it has letters. A day behind the end
-    /// of its month is the last one, an offset means nothing, and what the pattern does not have is 1970-01-01 00:00:00.
-    pub fn read(&self, text: &str) -> Result<Point, Unreadable> {
+    /// Reads a text as `DateTimeFormatter` does (TO_TIMESTAMP): all of it, each number with as many digits as it has letters. What the pattern
+    /// does not have is 1970-01-01 00:00:00.
+    pub fn read(&self, text: &str) -> Result<Reading, Unreadable> {
         if let Some(point) = self.fixed.as_ref().and_then(|layout| layout.read(text)) {
-            return Ok(point);
+            return Ok(point.into());
         }
-        let mut fields = Fields::new(Reading::Exact);
+        let mut fields = Fields::new(Dialect::Formatter);
         if fields.take_all(&self.items, text) != Some("") {
             return Err(Unreadable::Mismatch);
         }
-        let nanos = fields.exact_time().ok_or(Unreadable::Mismatch)?;
-        Ok(Point {
-            day: fields.date.exact()? + nanos / NANOS_PER_DAY,
-            nanos: nanos % NANOS_PER_DAY,
-        })
+        fields.resolve().ok_or(Unreadable::Impossible)
     }
 
-    /// Reads a text as `SimpleDateFormat` does (TO_DATE, UNIX_TIMESTAMP): numbers end where their digits do, what is too large counts on (the 30th
-    /// of February is the 1st or 2nd of March), and what stands behind is left alone.
-    pub fn read_start(&self, text: &str) -> Option<Start> {
-        if let Some(point) = self
-            .fixed
-            .as_ref()
-            .and_then(|layout| layout.read_start(text))
-        {
-            return Some(Start {
-                point,
-                offset: None,
-                zone_name: None,
-            });
+    /// Reads a text as `SimpleDateFormat` does (TO_DATE, UNIX_TIMESTAMP): numbers end where their digits do, and the text may go on.
+    pub fn read_start(&self, text: &str) -> Option<Reading> {
+        let fixed = self.fixed.as_ref();
+        if let Some(point) = fixed.and_then(|layout| layout.read_start(text)) {
+            return Some(point.into());
         }
-        let mut fields = Fields::new(Reading::Loose);
-        fields.take_all(&self.items, text)?;
-        Some(Start {
-            point: fields.loose_point(),
-            offset: fields.offset,
-            zone_name: fields.zone_name,
-        })
+        let mut fields = Fields::new(Dialect::Simple);
+        let rest = fields.take_all(&self.items, text)?;
+        if fields.minute.is_some() {
+            fields.take_rest_of_time(rest);
+        }
+        fields.resolve()
     }
 }
 
 #[derive(Debug, Clone)]
 struct Fields {
-    reading: Reading,
+    dialect: Dialect,
     date: DateFields,
     hour: Option<i64>,
     /// The hour at which it begins: 0 (AM) or 12 (PM).
@@ -100,9 +101,9 @@ struct Fields {
 }
 
 impl Fields {
-    fn new(reading: Reading) -> Self {
+    fn new(dialect: Dialect) -> Self {
         Self {
-            reading,
+            dialect,
             date: DateFields::default(),
             hour: None,
             half_day: None,
@@ -140,6 +141,24 @@ impl Fields {
         Some(rest)
     }
 
+    /// Reads what changes the meaning of a time although the pattern ends before it: the fraction
+    /// of its second, AM or PM, and an offset.
+    fn take_rest_of_time(&mut self, mut rest: &str) {
+        if let Some(fraction) = rest.strip_prefix('.').filter(|_| self.second.is_some()) {
+            rest = self.take('S', 1, false, fraction).unwrap_or(fraction);
+        }
+        let skipped = |c: char| c.is_ascii_digit() || matches!(c, ':' | '.' | ' ');
+        rest = rest.trim_start_matches(skipped);
+        rest = self.take('a', 1, false, rest).unwrap_or(rest).trim_start();
+        if self.offset.is_none() {
+            let found = offset('X', 1, rest).or_else(|| self.named_zone(rest));
+            let found = found.filter(|(_, behind)| {
+                !behind.starts_with(|c: char| c.is_alphanumeric() || c == ':')
+            });
+            self.offset = found.map(|(seconds, _)| seconds * 1000);
+        }
+    }
+
     /// Reads one field; returns what is behind it. `touched`: a number follows at once.
     fn take<'t>(
         &mut self,
@@ -162,15 +181,15 @@ impl Fields {
             'a' => {
                 let half = text.get(..2)?;
                 self.half_day = Some(match half {
-                    _ if self.reading.is(half, "AM") => 0,
-                    _ if self.reading.is(half, "PM") => 12,
+                    _ if self.dialect.is(half, "AM") => 0,
+                    _ if self.dialect.is(half, "PM") => 12,
                     _ => return None,
                 });
                 return Some(&text[2..]);
             }
             'X' | 'x' | 'Z' | 'z' => {
-                let (seconds, rest) = match (letter, self.reading) {
-                    ('z' | 'Z', Reading::Loose) => {
+                let (seconds, rest) = match (letter, self.dialect) {
+                    ('z' | 'Z', Dialect::Simple) => {
                         offset('Z', 1, text).or_else(|| self.named_zone(text))?
                     }
                     ('z', _) => self.named_zone(text)?,
@@ -181,9 +200,9 @@ impl Fields {
             }
             _ => {}
         }
-        let text = match self.reading {
-            Reading::Exact => text,
-            Reading::Loose => text.trim_start_matches([' ', '\t']),
+        let text = match self.dialect {
+            Dialect::Formatter => text,
+            Dialect::Simple => text.trim_start_matches([' ', '\t']),
         };
         let (least, most) = self.width(letter, count, touched);
         let digits = text
@@ -213,21 +232,21 @@ impl Fields {
             names.iter().enumerate().find_map(|(index, name)| {
                 let name: &str = if long { name } else { &name[..3] };
                 let (start, rest) = text.split_at_checked(name.len())?;
-                self.reading.is(start, name).then_some((index, rest))
+                self.dialect.is(start, name).then_some((index, rest))
             })
         };
-        match self.reading {
-            Reading::Exact => find(count >= 4),
-            Reading::Loose => find(true).or_else(|| find(false)),
+        match self.dialect {
+            Dialect::Formatter => find(count >= 4),
+            Dialect::Simple => find(true).or_else(|| find(false)),
         }
     }
 
     /// The least and the most digits of a number. Numbers that touch have as many digits as letters.
     fn width(&self, letter: char, count: usize, touched: bool) -> (usize, usize) {
-        match (self.reading, letter) {
+        match (self.dialect, letter) {
             // More digits than these could overflow the calendar's arithmetic.
             _ if touched || count > 9 => (count, count.min(9)),
-            (Reading::Loose, _) => (1, 9),
+            (Dialect::Simple, _) => (1, 9),
             (_, 'y' | 'u' | 'Y') if count == 2 || count >= 4 => (count, count),
             (_, 'y' | 'u' | 'Y' | 'n') => (count, 9),
             (_, 'D') => (count, 3),
@@ -238,16 +257,16 @@ impl Fields {
     }
 
     fn set(&mut self, letter: char, count: usize, digits: usize, value: i64) -> Option<()> {
-        let year = match self.reading {
-            Reading::Exact if count == 2 => 2000 + value,
-            Reading::Loose if count <= 2 && digits == 2 && matches!(letter, 'y' | 'Y') => {
+        let year = match self.dialect {
+            Dialect::Formatter if count == 2 => 2000 + value,
+            Dialect::Simple if count <= 2 && digits == 2 && matches!(letter, 'y' | 'Y') => {
                 near(value)
             }
             _ => value,
         };
         let date = &mut self.date;
-        let (field, value) = match (letter, self.reading) {
-            ('u', Reading::Loose) => (&mut date.weekday, value % 7),
+        let (field, value) = match (letter, self.dialect) {
+            ('u', Dialect::Simple) if count < 4 => (&mut date.weekday, value % 7),
             ('y' | 'u', _) => (&mut date.year, year),
             ('Y', _) => (&mut date.week_year, year),
             ('Q' | 'q', _) => (&mut date.quarter, value),
@@ -265,56 +284,47 @@ impl Fields {
             ('s', _) => (&mut self.second, value),
             _ => return self.set_fraction(letter, digits, value),
         };
-        // `DateTimeFormatter` refuses two values for one field, as in `yyyy-mm-dd HH:mm`.
         let conflicts = field.replace(value).is_some_and(|before| before != value);
-        (!conflicts || self.reading == Reading::Loose).then_some(())
+        (!conflicts).then_some(())
     }
 
     fn set_fraction(&mut self, letter: char, digits: usize, value: i64) -> Option<()> {
-        self.nanos = match (letter, self.reading) {
-            ('S', Reading::Exact) => value * 10i64.pow(9u32.checked_sub(digits as u32)?),
-            // There it is a number of milliseconds.
-            ('S', Reading::Loose) => value * 1_000_000,
-            ('n', _) => value,
+        self.nanos = match letter {
+            'S' => value * calendar::digit_nanos(digits),
+            'n' => value,
             _ => return None,
         };
         Some(())
     }
 
-    /// An hour of a half day says nothing without AM or PM, and these must not contradict an hour of the day.
-    fn exact_hour(&self) -> Option<i64> {
+    /// `None` if AM or PM contradicts the hour.
+    fn hour(&self) -> Option<i64> {
         if self.hour_of_half.is_some_and(|hour| hour > 11) {
             return None;
         }
         match (self.hour, self.hour_of_half, self.half_day) {
             (Some(hour), _, Some(half)) => (hour / 12 * 12 == half).then_some(hour),
             (Some(hour), _, None) => Some(hour),
-            (None, Some(hour), Some(half)) => Some(half + hour),
-            _ => Some(0),
+            (None, hour, half) => Some(half.unwrap_or(0) + hour.unwrap_or(0)),
         }
     }
 
-    /// Nanoseconds of the day; 24:00:00 is the start of the next one.
-    fn exact_time(&self) -> Option<i64> {
+    /// `None` if there is no such day or time. 24:00:00 is the start of the next day.
+    fn resolve(&self) -> Option<Reading> {
         let (minute, second) = (self.minute.unwrap_or(0), self.second.unwrap_or(0));
-        let seconds = (self.exact_hour()? * 60 + minute) * 60 + second;
+        let seconds = (self.hour()? * 60 + minute) * 60 + second;
         let nanos = seconds
             .checked_mul(1_000_000_000)?
             .checked_add(self.nanos)?;
-        (minute < 60 && second < 60 && nanos <= NANOS_PER_DAY).then_some(nanos)
-    }
-
-    fn loose_point(&self) -> Point {
-        let hour = match self.hour_of_half {
-            Some(hour) => hour + self.half_day.unwrap_or(0),
-            None => self.hour.unwrap_or(0),
-        };
-        let minutes = hour * 60 + self.minute.unwrap_or(0);
-        let seconds = minutes * 60 + self.second.unwrap_or(0) + self.nanos / 1_000_000_000;
-        Point {
-            day: self.date.loose() + seconds / 86_400,
-            nanos: seconds % 86_400 * 1_000_000_000 + self.nanos % 1_000_000_000,
-        }
+        (minute < 60 && second < 60 && nanos <= NANOS_PER_DAY).then_some(())?;
+        Some(Reading {
+            point: Point {
+                day: self.date.day()? + nanos / NANOS_PER_DAY,
+                nanos: nanos % NANOS_PER_DAY,
+            },
+            offset: self.offset,
+            zone_name: self.zone_name,
+        })
     }
 }
 
@@ -337,7 +347,11 @@ fn near(year: i64) -> i64 {
 fn zone(text: &str) -> Option<(i64, &str)> {
     let utc = text.strip_prefix("GMT");
     let rest = utc.or_else(|| text.strip_prefix("UTC"))?;
-    Some(offset('Z', 5, rest).unwrap_or((0, rest)))
+    if rest.starts_with(['+', '-']) {
+        offset('x', 1, rest)
+    } else {
+        Some((0, rest))
+    }
 }
 
 /// "+02", "+0200" or "+02:00", as the letter and its count say, in seconds; X also takes a Z.
@@ -363,19 +377,23 @@ fn offset(letter: char, count: usize, text: &str) -> Option<(i64, &str)> {
         'Z' => count == 5,
         _ => count >= 3,
     };
-    let minutes = match with_colon {
-        true => rest.strip_prefix(':')?,
-        false => rest,
+    let is_short = letter != 'Z' && count == 1;
+    let minutes = match rest.strip_prefix(':') {
+        Some(minutes) if with_colon || is_short => minutes,
+        _ if with_colon => return None,
+        _ => rest,
     };
-    match two(minutes) {
-        Some(found) => Some((sign * (hours * 60 + found) * 60, &minutes[2..])),
-        None if letter != 'Z' && count == 1 => Some((sign * hours * 3600, rest)),
-        None => None,
-    }
+    let (minutes, rest) = match two(minutes) {
+        Some(found) => (found, &minutes[2..]),
+        None if is_short => (0, rest),
+        None => return None,
+    };
+    (hours <= 18 && minutes < 60).then_some((sign * (hours * 60 + minutes) * 60, rest))
 }
 
 #[cfg(test)]
 mod tests {
+    use super::super::pattern_mistakes::Usage;
     use super::*;
 
     fn point(text: &str) -> Point {
@@ -412,7 +430,7 @@ mod tests {
                 "2024-02-09T01:02:03.450Z",
                 Some("2024-02-09 01:02:03.45"),
             ),
-            ("yyyy-MM-dd", "2023-02-30", Some("2023-02-28 00:00:00")),
+            ("yyyy-MM-dd", "2023-02-30", None),
             ("yyyy-MM-dd", "2024-13-01", None),
             ("yyyy-MM-dd", "2024-2-9", None),
             (
@@ -431,16 +449,20 @@ mod tests {
                 Some("2024-02-10 00:00:00"),
             ),
             ("yyyy-MM-dd HH:mm:ss", "2024-02-09 24:00:01", None),
-            (
-                "yyyy-MM-dd hh:mm:ss",
-                "2024-02-09 05:06:07",
-                Some("2024-02-09 00:06:07"),
-            ),
-            ("yyyy-MM-dd hh:mm:ss", "2024-02-09 13:06:07", None),
+            ("yyyy-MM-dd hh:mm a", "2024-02-09 13:06 PM", None),
+            ("yyyy-DDD", "2023-366", None),
+            ("yyyy-MM", "2024-03", Some("2024-03-01 00:00:00")),
+            ("yyyy-Q", "2024-2", Some("2024-04-01 00:00:00")),
+            ("YYYY-ww", "2024-10", Some("2024-03-03 00:00:00")),
+            ("EEE yyyy-MM-dd", "Mon 2024-03-05", None),
             ("yyyy-MM-dd HH:mm a", "2024-02-09 01:06 PM", None),
         ] {
-            let read = Pattern::compile(pattern).unwrap().read(text);
-            assert_eq!(read.ok(), expected.map(point), "{pattern} {text}");
+            let read = Pattern::compile(pattern, Usage::Read).unwrap().read(text);
+            assert_eq!(
+                read.ok().map(|read| read.point),
+                expected.map(point),
+                "{pattern} {text}"
+            );
         }
     }
 
@@ -448,34 +470,39 @@ mod tests {
     fn reads_as_simple_date_format() {
         for (pattern, text, expected) in [
             ("yyyy-MM-dd", "2024-2-9 10:00", Some("2024-02-09 00:00:00")),
-            ("yyyy-MM-dd", "2023-02-30", Some("2023-03-02 00:00:00")),
-            ("yyyy-MM-dd", "2023-14-01", Some("2024-02-01 00:00:00")),
+            ("yyyy-MM-dd", "2023-02-30", None),
+            ("yyyy-MM-dd", "2023-14-01", None),
             ("dd/MM/yy", "31/12/99", Some("1999-12-31 00:00:00")),
-            (
-                "yyyy-MM-dd HH:mm:ss",
-                "2024-02-09 25:00:00.5",
-                Some("2024-02-10 01:00:00"),
-            ),
+            ("yyyy-MM-dd HH:mm:ss", "2024-02-09 25:00:00.5", None),
             ("yyyyMMdd", "20240209", Some("2024-02-09 00:00:00")),
             ("yyyy-MM-dd HH", "2024-02-09", None),
+            ("yyyy-MM-dd HH:mm", "2024-02-09 01:06 PM", None),
+            ("uuuu-MM-dd", "2024-02-09", Some("2024-02-09 00:00:00")),
             (
-                "yyyy-MM-dd hh:mm",
-                "2024-02-09 13:06",
-                Some("2024-02-09 13:06:00"),
+                "yyyy-MM-dd HH:mm:ss.SSSSSS",
+                "2024-02-09 01:02:03.123456",
+                Some("2024-02-09 01:02:03.123456"),
             ),
             ("d MMM yyyy", "9 february 2024", Some("2024-02-09 00:00:00")),
             ("d MMMM yyyy", "9 Feb 2024", Some("2024-02-09 00:00:00")),
         ] {
-            let read = Pattern::compile(pattern).unwrap().read_start(text);
+            let read = Pattern::compile(pattern, Usage::Read)
+                .unwrap()
+                .read_start(text);
             let read = read.map(|start| start.point);
             assert_eq!(read, expected.map(point), "{pattern} {text}");
         }
         for (pattern, text, offset) in [
             ("HH:mmZ", "10:00-0130", Some(-5_400_000)),
+            ("HH:mmX", "10:00+05:30", Some(19_800_000)),
+            ("HH:mm:ss", "10:00:00.5 +02:00", Some(7_200_000)),
+            ("HH:mm", "10:00 Zurich", None),
             ("HH:mm z", "10:00 GMT", Some(0)),
             ("HH:mm z", "10:00 UTC+01:00", Some(3_600_000)),
         ] {
-            let start = Pattern::compile(pattern).unwrap().read_start(text);
+            let start = Pattern::compile(pattern, Usage::Read)
+                .unwrap()
+                .read_start(text);
             assert_eq!(start.unwrap().offset, offset, "{text}");
         }
     }

@@ -65,12 +65,23 @@ impl Linear {
 }
 
 impl Regex {
-    /// `None` if Java rejects the pattern too. Recent patterns are kept for each thread.
+    /// Recent patterns are kept for each thread.
     ///
     /// # Errors
-    /// If the pattern is valid but not supported.
-    pub fn cached(pattern: &str) -> Result<Option<Rc<Self>>> {
-        let compiled = PATTERNS.with_borrow_mut(|patterns| {
+    /// If the pattern is invalid or not supported.
+    pub fn cached(pattern: &str) -> Result<Rc<Self>> {
+        Self::recent(pattern).map_err(|rejected| match rejected {
+            Rejected::Invalid => exec_datafusion_err!(
+                "invalid regular expression '{}'; to match a character such as ( [ {{ * + or ? \
+                 literally, put a backslash before it",
+                shortened(pattern)
+            ),
+            Rejected::Unsupported(why) => unsupported(pattern, why),
+        })
+    }
+
+    fn recent(pattern: &str) -> Compiled {
+        PATTERNS.with_borrow_mut(|patterns| {
             if let Some(known) = patterns.get(pattern) {
                 return known.clone();
             }
@@ -80,12 +91,7 @@ impl Regex {
                 patterns.put(pattern.to_owned(), compiled.clone());
             }
             compiled
-        });
-        match compiled {
-            Ok(regex) => Ok(Some(regex)),
-            Err(Rejected::Invalid) => Ok(None),
-            Err(Rejected::Unsupported(why)) => Err(unsupported(pattern, why)),
-        }
+        })
     }
 
     fn compile(pattern: &str, translation: &Translation) -> Compiled {
@@ -213,13 +219,9 @@ pub(crate) fn may_backtrack(pattern: &str) -> bool {
     translate(pattern, Engine::Linear).is_ok_and(|translation| translation.needs_backtracking)
 }
 
-/// Refuses an unsupported pattern during planning, without compiling those that cannot be.
-pub(crate) fn check_supported(pattern: &str) -> Result<()> {
-    match translate(pattern, Engine::Linear) {
-        Ok(translation) if translation.needs_backtracking => Regex::cached(pattern).map(drop),
-        Err(Rejected::Unsupported(why)) => Err(unsupported(pattern, why)),
-        _ => Ok(()),
-    }
+/// Whether Java rejects the pattern too.
+pub(crate) fn is_invalid(pattern: &str) -> bool {
+    matches!(Regex::recent(pattern), Err(Rejected::Invalid))
 }
 
 fn unsupported(pattern: &str, why: &str) -> DataFusionError {

@@ -1,9 +1,9 @@
 //! Time zones by the names that Flink's `table.local-time-zone` and CONVERT_TZ take.
 
-use chrono::{DateTime, FixedOffset, MappedLocalTime, NaiveDateTime, Offset, TimeZone};
+use chrono::{DateTime, FixedOffset, MappedLocalTime, Offset, TimeZone};
 use chrono_tz::Tz;
 
-use super::calendar::Point;
+use super::calendar::{MILLIS_PER_DAY, Point};
 
 /// Clocks are not set back by more.
 const SHIFT_MS: i64 = 3 * 3_600_000;
@@ -61,13 +61,10 @@ impl Zone {
         name.parse().ok().map(Self::Named)
     }
 
-    /// As Java's `TimeZone.getTimeZone` reads it: abbreviations too, offsets behind GMT only, and what it does not know is GMT.
-    pub fn of_java(name: &str) -> Self {
-        if name.starts_with(['+', '-']) || name.starts_with("UTC") {
-            return Self::Utc;
-        }
+    /// As [`Self::parse`], but also by Java's abbreviations, such as "PST".
+    pub(crate) fn parse_abbreviated(name: &str) -> Option<Self> {
         let known = ABBREVIATIONS.iter().find(|(short, _)| *short == name);
-        Self::parse(known.map_or(name, |(_, full)| *full)).unwrap_or(Self::Utc)
+        Self::parse(known.map_or(name, |(_, full)| *full))
     }
 
     /// What local clocks are ahead of UTC at that instant, in milliseconds.
@@ -164,19 +161,13 @@ fn named_offset(zone: Tz, local_ms: i64) -> i32 {
     let Some(naive) = DateTime::from_timestamp_millis(local_ms).map(|t| t.naive_utc()) else {
         return 0;
     };
-    let fixed = |at: &NaiveDateTime| zone.offset_from_local_datetime(at);
-    match fixed(&naive) {
+    match zone.offset_from_local_datetime(&naive) {
         MappedLocalTime::Single(offset) | MappedLocalTime::Ambiguous(offset, _) => {
             offset.fix().local_minus_utc()
         }
         MappedLocalTime::None => {
-            let before = naive - chrono::Duration::hours(3);
-            match fixed(&before) {
-                MappedLocalTime::Single(offset) | MappedLocalTime::Ambiguous(offset, _) => {
-                    offset.fix().local_minus_utc()
-                }
-                MappedLocalTime::None => 0,
-            }
+            let before = Zone::Named(zone).offset_at(local_ms - MILLIS_PER_DAY);
+            (before / 1000) as i32
         }
     }
 }
@@ -193,7 +184,8 @@ fn offset_seconds(text: &str) -> Option<i32> {
         None if digits.len() == 4 => digits.split_at_checked(2)?,
         None => (digits, "0"),
     };
-    let (hours, minutes): (i32, i32) = (hours.parse().ok()?, minutes.parse().ok()?);
+    let (hours, minutes): (u8, u8) = (hours.parse().ok()?, minutes.parse().ok()?);
+    let (hours, minutes) = (i32::from(hours), i32::from(minutes));
     (hours <= 18 && minutes < 60).then_some(sign * (hours * 3600 + minutes * 60))
 }
 
@@ -219,11 +211,11 @@ mod tests {
         let local = shanghai.local(parse_timestamp("1970-01-01 20:00:00").unwrap());
         assert_eq!(local, parse_timestamp("1970-01-02 04:00:00").unwrap());
         assert_eq!(Zone::parse("Mars/Base"), None);
-        for unknown in ["Mars/Base", "+08:00", "UTC+8"] {
-            assert_eq!(Zone::of_java(unknown), Zone::Utc, "{unknown}");
+        for unknown in ["Europe/Berln", "+19:00", "+-5", ""] {
+            assert_eq!(Zone::parse_abbreviated(unknown), None, "{unknown}");
         }
         for (short, name) in ABBREVIATIONS {
-            assert_eq!(Some(Zone::of_java(short)), Zone::parse(name), "{short}");
+            assert_eq!(Zone::parse_abbreviated(short), Zone::parse(name), "{short}");
         }
     }
 

@@ -35,6 +35,8 @@ fn in_schema(expr: &Expr, columns: &[Column], schema: &DFSchema) -> Result<v1::E
     python::refuse(expr, "this position")?;
     let text = text::expr(expr, columns);
     let failed = |error: &dyn std::fmt::Display| SqlError::new(format!("{text}: {error}"));
+    // The optimizer may have put the constant of a view in the place of a column.
+    weir_expr::functions::check_constants(expr, schema).map_err(|error| failed(&error))?;
     let physical = create_physical_expr(
         &flat(expr),
         schema,

@@ -4,7 +4,7 @@ use datafusion_common::ScalarValue;
 use datafusion_expr::Expr;
 
 use crate::rel::expr::{conjunction, conjuncts, literal_expr};
-use crate::rel::guard::{MAX_GUARDS, as_written, can_copy, can_fail, marked};
+use crate::rel::guard::{MAX_GUARDS, as_written, can_copy, can_fail, marked, needs_guard};
 use crate::rel::inputs::{all_inputs, input_ref, replace_inputs};
 use crate::rel::walk::with_inputs;
 use crate::rel::{Rel, RelOp, RelRef, python};
@@ -62,7 +62,7 @@ fn with_early_filter(rel: &Rel, conditions: &[Expr]) -> Option<RelRef> {
         return None;
     }
     let below = with_early_filter(input, &safe);
-    let early = conjunction(guards).filter(|_| projection.iter().any(can_fail));
+    let early = conjunction(guards).filter(|_| projection.iter().any(needs_guard));
     if below.is_none() && early.is_none() {
         return None;
     }

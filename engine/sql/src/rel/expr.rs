@@ -6,6 +6,7 @@ use datafusion_common::{DFSchema, ScalarValue};
 use datafusion_expr::{BinaryExpr, Expr, Operator};
 use weir_dataflow::types::{LogicalField, LogicalType};
 use weir_expr::coerce::field_of;
+use weir_expr::functions::check_constants;
 
 use super::fold::fold;
 use super::inputs::as_input_ref;
@@ -97,7 +98,9 @@ pub(crate) fn coerce_unmetered(
         .expr(expr, schema)
         .map_err(|error| SqlError::new(error.to_string()))?;
     let field = type_of(&coerced, schema)?;
-    Ok((fold(coerced, schema), field))
+    let folded = fold(coerced, schema);
+    check_constants(&folded, schema).map_err(|error| SqlError::new(error.to_string()))?;
+    Ok((folded, field))
 }
 
 /// A value whose type is exactly this one. Arrow's type alone does not tell CHAR from STRING, nor TIMESTAMP(0) from TIMESTAMP(3).

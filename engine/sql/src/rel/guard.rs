@@ -129,7 +129,7 @@ pub(crate) fn split(
             kept.push(condition);
             continue;
         };
-        if !can_fail(plain) {
+        if !needs_guard(plain) {
             moved.push(rewritten);
             continue;
         }
@@ -144,6 +144,14 @@ pub(crate) fn split(
         });
     }
     (moved, kept)
+}
+
+/// Whether guards are copied to an expression. Unlike [`can_fail`], this does not affect the shape of a plan.
+pub(crate) fn needs_guard(expr: &Expr) -> bool {
+    let rejects = |node: &Expr| {
+        Ok(matches!(node, Expr::ScalarFunction(call) if weir_expr::functions::rejects_rows(call)))
+    };
+    can_fail(expr) || expr.exists(rejects).unwrap_or(true)
 }
 
 /// [`split`] for a projection. A condition on a computed column stays, so that the column is not computed twice.
