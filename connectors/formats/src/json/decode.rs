@@ -271,7 +271,6 @@ impl Reader {
         parser.compact(&mut json, &mut self.scratch)?;
         let rules = ParseRules {
             allow_duplicate_keys: true,
-            allow_trailing_text: false,
             lossless: self.rules.tolerance == Tolerance::Nothing,
         };
         let value = variant::parse(&String::from_utf8_lossy(&json), rules).map_err(|error| {

@@ -4,6 +4,7 @@ mod arithmetic;
 mod array;
 mod call;
 mod cast;
+mod charset;
 mod clock;
 mod collected;
 mod collection;
@@ -22,6 +23,7 @@ mod json_write;
 mod like;
 mod math;
 mod params;
+mod parsed;
 mod printf;
 mod random;
 mod regex;
@@ -46,6 +48,7 @@ pub use clock::{set_processing_time, set_query_time, set_watermark};
 pub use function::Function;
 pub use integers::{NEGATE, WRAPPING, without_wrapping};
 pub(crate) use params::Argument;
+pub use parsed::{check_constants, rejects_rows};
 pub(crate) use random::Sequence;
 
 static ALL: LazyLock<Vec<Arc<ScalarUDF>>> = LazyLock::new(|| {
@@ -53,6 +56,7 @@ static ALL: LazyLock<Vec<Arc<ScalarUDF>>> = LazyLock::new(|| {
         arithmetic::functions(),
         array::functions(),
         cast::functions(),
+        charset::functions(),
         clock::functions(),
         collected::functions(),
         collection::functions(),
