@@ -50,7 +50,13 @@ pub(crate) fn format_version(nodes: &[Node]) -> u32 {
         Kind::Unnest(spec) => spec.condition.is_some(),
         _ => false,
     };
-    if nodes.iter().any(needs_version_4) {
+    let needs_version_5 = |node: &Node| match &node.kind {
+        Kind::Calc(spec) => !spec.postponed.is_empty(),
+        _ => false,
+    };
+    if nodes.iter().any(needs_version_5) {
+        5
+    } else if nodes.iter().any(needs_version_4) {
         4
     } else if nodes.iter().any(needs_version_3) || rel::operator::dead_letter_sink(nodes).is_some()
     {
