@@ -52,7 +52,7 @@ impl Skipping {
 
     /// Whether an undecodable record becomes a dead letter instead of an error.
     pub fn skips_undecodable(self) -> bool {
-        self.has_dead_letter_table && self.kind == RecordKind::Insert
+        self.has_dead_letter_table && matches!(self.kind, RecordKind::Insert | RecordKind::Lookup)
     }
 
     /// Decodes the records, except those whose indexes are `listed`.

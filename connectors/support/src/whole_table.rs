@@ -1,6 +1,6 @@
 //! Looks up in a table that is read as a whole, and again after a while if that is wished: 'lookup.cache' = 'FULL', and what files are for.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -11,6 +11,7 @@ use crossbeam_utils::sync::Parker;
 use tokio::runtime::Handle;
 use tokio::sync::Mutex;
 use weir_dataflow::key::KeyEncoder;
+use weir_dataflow::row_problems::DeadLetter;
 use weir_dataflow::{
     Error, LookupFuture, LookupRows, LookupTable, Result, SlotWaker, SourceEvent, SourceReader,
 };
@@ -49,6 +50,8 @@ struct Rows {
     places: HashMap<Box<[u8]>, Vec<(usize, usize)>>,
     /// Of what is asked.
     keys: KeyEncoder,
+    /// The records that could not be decoded.
+    letters: Vec<DeadLetter>,
 }
 
 impl WholeTable {
@@ -92,6 +95,17 @@ impl LookupTable for WholeTable {
         Box::pin(async move { reading.rows(&runtime).await?.find(&keys) })
     }
 
+    /// The subtask that reports the dead letters may get no row.
+    fn prepare(&self) -> Option<LookupFuture> {
+        let LookupContext {
+            info, schema, keys, ..
+        } = &self.reading.context;
+        if info.subtask != 0 || !info.row_problems.diverts_errors() {
+            return None;
+        }
+        Some(self.lookup(RecordBatch::new_empty(Arc::new(schema.project(keys).ok()?))))
+    }
+
     fn max_keys(&self) -> usize {
         usize::MAX
     }
@@ -111,7 +125,21 @@ impl Reading {
         let rows = rows.map_err(|error| {
             Error::Internal(format!("failed to load the lookup table: {error}"))
         })?;
-        let rows = Arc::new(rows?);
+        let info = &self.context.info;
+        let rows = Arc::new(rows.map_err(|error| match error {
+            // No key is to blame for it.
+            Error::Data(message) if info.row_problems.diverts_errors() => Error::Config(message),
+            other => other,
+        })?);
+        // Every subtask finds the same letters at every load.
+        if info.subtask == 0 {
+            let known: HashSet<_> = newest
+                .iter()
+                .flat_map(|(_, earlier)| &earlier.letters)
+                .collect();
+            let new = rows.letters.iter().filter(|letter| !known.contains(letter));
+            info.row_problems.deliver(new.cloned());
+        }
         *newest = Some((Instant::now(), Arc::clone(&rows)));
         Ok(rows)
     }
@@ -129,15 +157,15 @@ impl Reading {
             runtime,
             ..
         } = self.context.clone();
+        let mut problems = info.row_problems.clone().for_attempt();
+        if info.row_problems.diverts_errors() {
+            problems = problems.with_dead_letters(v1::DeadLetters::DroppedAndFailed);
+        }
         // One reader has all splits.
         let info = weir_dataflow::OperatorInfo {
             subtask: 0,
             parallelism: 1,
-            // Every subtask would repeat the letters at every load.
-            row_problems: info
-                .row_problems
-                .clone()
-                .with_dead_letters(weir_proto::v1::DeadLetters::Unspecified),
+            row_problems: problems.clone(),
             ..info
         };
         let mut reader = (self.open)(SourceContext {
@@ -159,7 +187,12 @@ impl Reading {
         })?;
         let batches = read_all(reader.as_mut(), &parker);
         reader.close();
-        Rows::new(schema, &self.context.keys, batches?)
+        Rows::new(
+            schema,
+            &self.context.keys,
+            batches?,
+            problems.take_dead_letters(),
+        )
     }
 }
 
@@ -185,7 +218,12 @@ fn read_all(reader: &mut dyn SourceReader, parker: &Parker) -> Result<Vec<Record
 }
 
 impl Rows {
-    fn new(schema: SchemaRef, keys: &[usize], batches: Vec<RecordBatch>) -> Result<Self> {
+    fn new(
+        schema: SchemaRef,
+        keys: &[usize],
+        batches: Vec<RecordBatch>,
+        letters: Vec<DeadLetter>,
+    ) -> Result<Self> {
         let encoder = KeyEncoder::new(&schema, keys)?;
         let mut places: HashMap<Box<[u8]>, Vec<(usize, usize)>> = HashMap::new();
         for (number, batch) in batches.iter().enumerate() {
@@ -202,6 +240,7 @@ impl Rows {
             schema,
             batches,
             places,
+            letters,
         })
     }
 

@@ -28,9 +28,14 @@ pub trait LookupTable: Send + Sync {
     /// Asks for the rows whose key columns equal a row of `keys`: its columns are those that the table was opened to be asked by, in that order.
     /// There is at least one row and at most [`Self::max_keys`], no NULL, and no row twice. Several requests may be under way.
     ///
-    /// An [`Error::External`](crate::Error::External) is worth another try, any other error ends the job's attempt. Dropping the future gives the
-    /// request up.
+    /// An [`Error::External`](crate::Error::External) is worth another try. An [`Error::Data`](crate::Error::Data) is that of one of the keys,
+    /// whose rows can become dead letters. Any other error ends the job's attempt. Dropping the future gives the request up.
     fn lookup(&self, keys: RecordBatch) -> LookupFuture;
+
+    /// Work that must be done even if no key is asked for. It finds no rows.
+    fn prepare(&self) -> Option<LookupFuture> {
+        None
+    }
 
     /// How many keys one request takes.
     fn max_keys(&self) -> usize {

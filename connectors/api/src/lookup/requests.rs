@@ -84,6 +84,10 @@ impl LookupTable for Requests {
         })
     }
 
+    fn prepare(&self) -> Option<LookupFuture> {
+        self.table.prepare()
+    }
+
     fn max_keys(&self) -> usize {
         self.table.max_keys()
     }

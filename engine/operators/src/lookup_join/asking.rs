@@ -1,5 +1,7 @@
 //! The requests for one batch's keys.
 
+use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 use std::task::{Poll, Wake, Waker};
 
@@ -7,8 +9,9 @@ use arrow::array::{Array, RecordBatch, UInt32Array};
 use arrow::datatypes::{Field, Schema};
 use weir_common::key_group::hash_key;
 use weir_dataflow::key::KeyEncoder;
-use weir_dataflow::{LookupFuture, LookupRows, LookupTable, Result, SlotWaker};
+use weir_dataflow::{Batch, Error, LookupFuture, LookupRows, LookupTable, Result, SlotWaker};
 
+use crate::failed_rows::FailedRows;
 use crate::join::probe::take_all;
 use crate::key_table::KeyTable;
 use crate::state::rows_of;
@@ -22,7 +25,9 @@ pub struct Asking {
     /// So many of them were asked for.
     asked: usize,
     capacity: usize,
-    running: Vec<(usize, LookupFuture)>,
+    running: Vec<(Range<usize>, LookupFuture)>,
+    /// The errors of single keys, by their numbers.
+    failures: BTreeMap<u32, String>,
     /// Each with the number of its first key.
     answers: Vec<(usize, LookupRows)>,
     waker: Waker,
@@ -70,6 +75,7 @@ impl Asking {
             asked: 0,
             capacity,
             running: Vec::new(),
+            failures: BTreeMap::new(),
             answers: Vec::new(),
             waker: Waker::from(Arc::new(WakeSlot(slot.clone()))),
         };
@@ -85,28 +91,69 @@ impl Asking {
                 .slice(self.asked, rest.min(table.max_keys().max(1)));
             let first = self.asked;
             self.asked += keys.num_rows();
-            self.running.push((first, table.lookup(keys)));
+            self.running.push((first..self.asked, table.lookup(keys)));
         }
     }
 
-    /// Whether all answers are there.
-    pub fn poll(&mut self, table: &dyn LookupTable) -> Result<bool> {
+    /// Also waits for a request without keys.
+    pub fn wait_for(&mut self, request: LookupFuture) {
+        self.running.push((0..0, request));
+    }
+
+    /// Whether all answers are there. With a dead-letter table, the keys of a request that finds a bad record are halved until it has one.
+    pub fn poll(&mut self, table: &dyn LookupTable, failed: &FailedRows) -> Result<bool> {
         let waker = self.waker.clone();
         let mut context = std::task::Context::from_waker(&waker);
         let mut at = 0;
         while at < self.running.len() {
-            let (first, request) = &mut self.running[at];
-            match request.as_mut().poll(&mut context) {
+            match self.running[at].1.as_mut().poll(&mut context) {
                 Poll::Pending => at += 1,
                 Poll::Ready(answer) => {
-                    self.answers.push((*first, answer?));
-                    drop(self.running.swap_remove(at));
+                    let (keys, _) = self.running.swap_remove(at);
+                    match answer {
+                        Err(Error::Data(message))
+                            if failed.diverts_errors() && !keys.is_empty() =>
+                        {
+                            self.isolate(table, keys, message);
+                        }
+                        answer => self.answers.push((keys.start, answer?)),
+                    }
                     // A new request may be answered at once, too.
                     self.ask(table);
                 }
             }
         }
         Ok(self.running.is_empty())
+    }
+
+    fn isolate(&mut self, table: &dyn LookupTable, keys: Range<usize>, message: String) {
+        if keys.len() == 1 {
+            self.failures.insert(keys.start as u32, message);
+            return;
+        }
+        let middle = keys.start.midpoint(keys.end);
+        for half in [keys.start..middle, middle..keys.end] {
+            let request = table.lookup(self.keys.slice(half.start, half.len()));
+            self.running.push((half, request));
+        }
+    }
+
+    /// Reports the rows whose keys have failed, and returns the others.
+    pub fn set_aside(&mut self, batch: Batch, failed: &FailedRows) -> Result<Batch> {
+        if self.failures.is_empty() {
+            return Ok(batch);
+        }
+        let failure = |key: &Option<u32>| self.failures.get(key.as_ref()?);
+        let rows = self.key_of_row.iter().enumerate();
+        let failures = rows.filter_map(|(row, key)| Some((row, failure(key)?)));
+        failed.report(batch.data(), &Vec::from_iter(failures));
+        let is_kept = self
+            .key_of_row
+            .iter()
+            .map(|key| Some(failure(key).is_none()));
+        let kept = batch.filter(&is_kept.collect())?;
+        self.key_of_row.retain(|key| failure(key).is_none());
+        Ok(kept)
     }
 
     /// The key of each row, and the answers with the number of their first key.

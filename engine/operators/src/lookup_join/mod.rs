@@ -94,8 +94,16 @@ impl Operator for LookupJoinOperator {
         };
         let filter = table.filter.as_ref();
         let condition = self.spec.condition.as_ref();
+        let left_keys = KeyEncoder::new(left, &indexes(&self.spec.left_keys))?;
+        if let Some(preparation) = self.table.prepare() {
+            let none = RecordBatch::new_empty(Arc::clone(left));
+            let mut asking =
+                Asking::new(&left_keys, &none, (self.table.as_ref(), 1), &context.waker)?;
+            asking.wait_for(preparation);
+            self.waiting = Some((Batch::inserts(none), asking));
+        }
         self.open = Some(Open {
-            left_keys: KeyEncoder::new(left, &indexes(&self.spec.left_keys))?,
+            left_keys,
             projector,
             filter: filter.map(|expr| decode(expr, &found)).transpose()?,
             condition: condition.map(|expr| decode(expr, &joined)).transpose()?,
@@ -147,12 +155,16 @@ impl Operator for LookupJoinOperator {
         let (Some(open), Some((_, asking))) = (&self.open, &mut self.waiting) else {
             return Ok(());
         };
-        if !asking.poll(self.table.as_ref())? {
+        if !asking.poll(self.table.as_ref(), &open.failed)? {
             return Ok(());
         }
-        let Some((batch, asking)) = self.waiting.take() else {
+        let Some((batch, mut asking)) = self.waiting.take() else {
             return Ok(());
         };
+        let batch = asking.set_aside(batch, &open.failed)?;
+        if batch.num_rows() == 0 {
+            return Ok(());
+        }
         let is_left = self.spec.kind() == JoinKind::Left;
         let result = open.join(&batch, asking, is_left)?;
         context.out.emit(result)

@@ -6,6 +6,7 @@ use std::task::Poll;
 use arrow::array::{AsArray, Int64Array, StringArray};
 use arrow::datatypes::Int64Type;
 use weir_dataflow::LookupFuture;
+use weir_dataflow::row_problems::RowProblems;
 use weir_dataflow::schema::encode_schema;
 use weir_dataflow::testing::{Harness, schema};
 
@@ -20,6 +21,8 @@ struct Table {
     /// So many requests may be answered; `None`: all.
     allowed: Arc<Mutex<Option<usize>>>,
     broken: bool,
+    /// A key whose record cannot be decoded.
+    undecodable: Option<i64>,
 }
 
 struct Answer {
@@ -67,7 +70,9 @@ impl LookupTable for Table {
             Arc::new(StringArray::from(values)),
             Arc::new(Int64Array::from(found)),
         ];
+        let is_undecodable = self.undecodable.is_some_and(|key| asked.contains(&key));
         let rows = match self.broken {
+            _ if is_undecodable => Err(Error::Data("bad record".to_owned())),
             true => Err(Error::External {
                 system: "test",
                 message: "is down".to_owned(),
@@ -89,6 +94,10 @@ impl LookupTable for Table {
 }
 
 fn open(kind: JoinKind, table_of: &Arc<Table>) -> Harness {
+    open_with(kind, table_of, RowProblems::default())
+}
+
+fn open_with(kind: JoinKind, table_of: &Arc<Table>, problems: RowProblems) -> Harness {
     let spec = v1::LookupJoin {
         kind: kind.into(),
         table: Some(v1::Source {
@@ -102,7 +111,9 @@ fn open(kind: JoinKind, table_of: &Arc<Table>) -> Harness {
     };
     let operator = LookupJoinOperator::new(spec, table_of.clone()).unwrap();
     let output = side_by_side(&[side(), table()]);
-    Harness::open(Box::new(operator), vec![side()], output).unwrap()
+    let mut context = weir_dataflow::testing::open_context(vec![side()], output, 0, 1);
+    context.info.row_problems = problems;
+    Harness::open_with(Box::new(operator), context).unwrap()
 }
 
 #[test]
@@ -162,4 +173,26 @@ fn a_failure_ends_the_attempt() {
         .unwrap_err()
         .to_string();
     assert_eq!(error, "test: is down");
+}
+
+#[test]
+fn the_rows_that_ask_for_an_undecodable_record_are_dead_letters() {
+    let table = Arc::new(Table {
+        undecodable: Some(4),
+        ..Table::default()
+    });
+    let input = || parse(&side(), "1 1; 2 4; 3 3; 4 4");
+    assert!(open(JoinKind::Left, &table).push(0, input()).is_err());
+    let problems = RowProblems::default().with_dead_letters(v1::DeadLetters::DroppedAndFailed);
+    let mut harness = open_with(JoinKind::Left, &table, problems.clone());
+    harness.push(0, input()).unwrap();
+    assert_eq!(harness.rows().unwrap(), ["+I 1 1 v0 1", "+I 3 3 null null"]);
+    let records = problems
+        .take_dead_letters()
+        .into_iter()
+        .flat_map(|letter| letter.record);
+    assert_eq!(
+        Vec::from_iter(records),
+        [r#"{"id":2,"k":4}"#, r#"{"id":4,"k":4}"#]
+    );
 }
