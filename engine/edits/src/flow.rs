@@ -188,7 +188,7 @@ impl<'a> Flow<'a> {
             (Kind::WindowAggregate(spec), Some(keys)) => spec.key_columns.clone_from(keys),
             _ => {}
         }
-        let input = |stream: Stream| Input::new(stream.schema, stream.columns, stream.feeds);
+        let input = |stream: Stream| Input::new(&stream.schema, stream.columns, stream.feeds);
         Stage::new(
             index,
             node.operator,

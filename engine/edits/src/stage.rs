@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use arrow::datatypes::{DataType, FieldRef, Schema, SchemaRef};
-use weir_dataflow::Result;
 use weir_dataflow::agg::LAST_ROW;
+use weir_dataflow::{Result, postponed};
 use weir_layout::tables::PACKED_ROW;
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
@@ -111,7 +111,12 @@ impl Feed {
 }
 
 impl Input {
-    pub fn new(schema: SchemaRef, columns: Vec<Definition>, feeds: Vec<Feed>) -> Self {
+    pub fn new(schema: &Schema, mut columns: Vec<Definition>, mut feeds: Vec<Feed>) -> Self {
+        if postponed::width(schema) < schema.fields().len() {
+            columns.pop();
+            feeds.iter_mut().for_each(|feed| drop(feed.columns.pop()));
+        }
+        let schema = postponed::schema_without(schema);
         Self {
             fields: schema.fields().to_vec(),
             schema,
@@ -210,7 +215,7 @@ impl<'a> Stage<'a> {
             Kind::Source(source) => {
                 let schema = decode(&source.read_schema)?;
                 let columns = meaning::read_columns(&source.table, &schema);
-                inputs = vec![Input::new(schema, columns, Vec::new())];
+                inputs = vec![Input::new(&schema, columns, Vec::new())];
             }
             Kind::Sink(sink) => {
                 let fields = decode(&sink.schema)?.fields().to_vec();

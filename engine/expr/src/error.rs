@@ -31,6 +31,11 @@ pub enum ExprError {
 }
 
 impl ExprError {
+    /// An operator's own error, for which one row is to blame.
+    pub fn of_row(error: &impl ToString) -> Self {
+        Self::Evaluate(DataFusionError::Execution(error.to_string()))
+    }
+
     /// Appends a sentence to the error of a row.
     #[must_use]
     pub fn with_note(self, note: &str) -> Self {

@@ -1,7 +1,5 @@
 //! Entries of one table as rows.
 
-use std::sync::Arc;
-
 use arrow::array::{ArrayRef, RecordBatch};
 use arrow::compute::concat_batches;
 use arrow::datatypes::{DataType, SchemaRef};
@@ -170,8 +168,7 @@ fn filler(piece: &Piece, schema: &SchemaRef) -> Result<Filler> {
 pub(crate) fn read_stream(bytes: &[u8], schema: &SchemaRef) -> Result<Vec<RecordBatch>> {
     let mut batches = Vec::new();
     for batch in StreamReader::try_new(bytes, None)? {
-        let columns = batch?.columns().to_vec();
-        batches.push(RecordBatch::try_new(Arc::clone(schema), columns)?);
+        batches.push(weir_dataflow::postponed::restored(&batch?, schema)?);
     }
     Ok(batches)
 }

@@ -14,6 +14,7 @@ use weir_proto::v1;
 use crate::backlog::{Backlog, Producer, emit_backlog};
 use crate::defer;
 use crate::failed_rows::FailedRows;
+use crate::postponed::Postponing;
 
 /// Longer lists of expressions are cut off in messages.
 const DESCRIBED_CHARS: usize = 200;
@@ -39,6 +40,8 @@ enum Step {
     Select(Projector),
     /// Columns pass as they are.
     Where(Arc<dyn PhysicalExpr>),
+    /// An optional WHERE, and a SELECT that postpones failures.
+    Postponing(Option<Arc<dyn PhysicalExpr>>, Postponing),
     Nothing,
 }
 
@@ -73,6 +76,9 @@ impl Calc {
         let computed: Vec<String> = computed.map(ToString::to_string).collect();
         let description = computed.join(", ").chars().take(DESCRIBED_CHARS).collect();
         let step = match (filter, exprs.is_empty()) {
+            (filter, _) if !spec.postponed.is_empty() => {
+                Step::Postponing(filter, Postponing::new(&exprs, &spec.postponed, output)?)
+            }
             (Some(filter), false) => Step::Both(Selection::new(filter, exprs, output)?),
             (None, false) => Step::Select(Projector::new(exprs, output)?),
             (Some(filter), true) => Step::Where(filter),
@@ -102,6 +108,19 @@ impl Calc {
             Step::Where(filter) => {
                 let mask = evaluate_predicate(filter.as_ref(), batch.data())?;
                 keep(batch, &mask)
+            }
+            Step::Postponing(filter, projection) => {
+                let mask = filter
+                    .as_ref()
+                    .map(|filter| evaluate_predicate(filter.as_ref(), batch.data()));
+                let kept = match mask.transpose()? {
+                    Some(mask) => keep(batch, &mask),
+                    None => Ok(Some(batch)),
+                };
+                match kept {
+                    Ok(Some(kept)) => kept.with_data(projection.apply(kept.data())?).map(Some),
+                    other => other,
+                }
             }
             Step::Nothing => Ok(Some(batch)),
         })
@@ -197,7 +216,7 @@ impl SourceSteps {
         let output = &context.output_schema;
         let only_filter = |source: &v1::Source| v1::Calc {
             filter: source.filter.clone(),
-            projection: Vec::new(),
+            ..v1::Calc::default()
         };
         let (finish, projected, source) = match defer::split_source(source, output)? {
             Some((source, deferred)) => {

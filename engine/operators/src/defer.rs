@@ -70,8 +70,8 @@ fn rewrite(
                 return Ok(None);
             };
             let first = v1::Calc {
-                filter: first.filter.clone(),
                 projection: deferred.early.clone(),
+                ..first.clone()
             };
             let calc = deferred.merged_into(calc, &output)?;
             (Kind::Calc(first), deferred.schema, calc)
@@ -123,6 +123,7 @@ impl Deferred {
         Ok(v1::Calc {
             filter: filter.as_ref().map(inline).transpose()?,
             projection,
+            postponed: calc.postponed.clone(),
         })
     }
 }

@@ -13,6 +13,7 @@ mod failed_rows;
 mod input;
 mod key_table;
 mod late;
+mod postponed;
 mod progress;
 mod state;
 #[cfg(test)]

@@ -10,6 +10,7 @@ pub(crate) mod graph;
 mod identity;
 mod join;
 mod lookup;
+mod match_arguments;
 mod match_recognize;
 mod match_watermark;
 mod multi_join;
@@ -54,6 +55,7 @@ pub(crate) fn lower(
     lowering.settle_unknown_retractions(sinks.iter().map(SinkPlan::is_keyed).collect());
     lowering.settle_match_watermarks();
     lowering.settle_observers()?;
+    lowering.settle_match_arguments();
     if let Some(sink) = dead_letters {
         lowering.add_dead_letter_sink(sink);
     }
@@ -161,6 +163,7 @@ impl<'a> Lowering<'a> {
                         .map(|filter| encode::expr(filter, &input.columns))
                         .transpose()?,
                     projection: encode::projection(projection, &input.columns, &rel.columns)?,
+                    postponed: BTreeMap::new(),
                 };
                 let meaning = meaning::calc(&calc);
                 Node {

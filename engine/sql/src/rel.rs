@@ -335,6 +335,11 @@ pub(crate) struct MatchValue {
     pub column: Option<usize>,
 }
 
+impl MatchValue {
+    /// Starts the name of a column that is computed for a value.
+    pub const ARGUMENT: &str = "$argument";
+}
+
 /// Which rows around the current one a call with OVER sees.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Frame {

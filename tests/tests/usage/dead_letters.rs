@@ -24,6 +24,7 @@ fn run_on(records: &str, columns: &str, query: &str) -> (Said, Value) {
            WITH ('connector' = 'filesystem', 'path' = 'in.json', 'format' = 'json');
          CREATE TABLE side (id INT, s STRING, n AS CAST(s AS INT))
            WITH ('connector' = 'filesystem', 'path' = 'in.json', 'format' = 'json');
+         CREATE TABLE numbers (id INT, s INT) WITH ('connector' = 'filesystem', 'path' = 'in.json', 'format' = 'json');
          CREATE TABLE letters {columns} WITH ('connector' = 'filesystem', 'path' = 'letters', 'format' = 'json');
          CREATE TABLE o (n BIGINT NOT NULL) WITH ('connector' = 'print');
          SET 'parallelism.default' = '1';
@@ -160,6 +161,42 @@ fn a_pattern_goes_on_after_a_failed_expression() {
     );
     assert_eq!((rows.as_str(), letters.len()), ("+I[3]", 1));
     assert_eq!(letters[0], json!({"A.s": "x", "B.id": 2}));
+}
+
+#[test]
+fn a_failed_argument_costs_only_a_match_that_reads_it() {
+    for value in ["SUM(CAST(B.s AS INT))", "LAST(CAST(B.s AS INT))"] {
+        let query = format!(
+            "SELECT n FROM t MATCH_RECOGNIZE (ORDER BY ts MEASURES {value} AS n AFTER MATCH SKIP PAST LAST ROW PATTERN (A B) DEFINE A AS A.id > 0)"
+        );
+        let (rows, letters) = failures(&["a", "2", "b", "x", "c", "6"], &query);
+        assert_eq!(
+            (rows.as_str(), letters.len()),
+            ("+I[2] +I[6]", 1),
+            "{value}"
+        );
+        assert_eq!(letters[0]["A.id"], 3);
+    }
+}
+
+#[test]
+fn a_match_without_a_row_to_skip_to_is_a_letter() {
+    let query = "SELECT n FROM t MATCH_RECOGNIZE (ORDER BY ts MEASURES A.id AS n AFTER MATCH SKIP TO LAST B PATTERN (A B? C)
+        DEFINE A AS A.s = 'a', B AS B.s = 'b', C AS C.s = 'c')";
+    let (rows, letters) = failures(&["a", "c", "a", "b", "c"], query);
+    assert_eq!((rows.as_str(), letters.len()), ("+I[3]", 1));
+    assert_eq!(letters[0]["A.id"], 1);
+}
+
+#[test]
+fn an_undecodable_record_of_a_lookup_table_is_one_letter() {
+    let query = "SELECT numbers.s FROM (SELECT id, PROCTIME() AS p FROM t) a JOIN numbers FOR SYSTEM_TIME AS OF a.p ON a.id = numbers.id";
+    let (result, letters) = run(LETTERS, query);
+    assert_eq!(Vec::from_iter(result.fine().lines()), ["+I[1]", "+I[3]"]);
+    assert_eq!(
+        letters,
+        json!([["SKIPPED", {"id": 2, "s": "n/a", "ts": "2020-01-01 00:00:02"}]])
+    );
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
+use arrow::datatypes::Field;
 use datafusion_common::ScalarValue;
 use weir_proto::v1;
 use weir_proto::v1::expression_node::{self as node, Binary, Kind};
@@ -14,6 +15,8 @@ use crate::error::{ExprError, Result};
 /// Repeated substitution can grow an expression exponentially.
 const SUBSTITUTED_NODES: usize = 10_000;
 
+pub(super) const POSTPONED: &str = "__postponed";
+
 /// A reference to an input column.
 pub fn column(index: usize, name: &str) -> v1::Expr {
     let mut writer = Writer::default();
@@ -21,6 +24,22 @@ pub fn column(index: usize, name: &str) -> v1::Expr {
     let text = name.clone();
     writer.push(Kind::Column(node::Column { index, name }), 0);
     finish(writer, text)
+}
+
+/// The column `value`, but an error for a row that has a message in the column `message`. Conditions guard it like any call that can fail.
+pub fn unless_failed(value: usize, field: &Field, message: usize) -> v1::Expr {
+    let mut writer = Writer::default();
+    for index in [value as u32, message as u32] {
+        let name = field.name().clone();
+        writer.push(Kind::Column(node::Column { index, name }), 0);
+    }
+    let call = node::Call {
+        function: POSTPONED.to_owned(),
+        r#type: writer.type_index(field.data_type()),
+        nullable: true,
+    };
+    writer.push(Kind::Call(call), 2);
+    finish(writer, field.name().clone())
 }
 
 /// A NULL without a type.

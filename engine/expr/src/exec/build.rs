@@ -168,6 +168,11 @@ pub(crate) fn call(
     Node::create(Kind::Call(function), arguments, result)
 }
 
+/// See [`crate::codec::edit::unless_failed`].
+pub(crate) fn postponed(arguments: Vec<Expr>, result: DataType) -> Expr {
+    Node::create(Kind::Postponed, arguments, result)
+}
+
 /// As in Flink, such a result is embedded as JSON instead of as a string. This is decided here
 /// because the call may come from a view.
 fn builds_json(expr: &Expr) -> bool {

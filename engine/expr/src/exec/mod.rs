@@ -18,7 +18,8 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, BooleanArray, RecordBatch};
 use arrow::datatypes::{DataType, Schema};
-use datafusion_common::Result;
+use datafusion_common::cast::as_string_array;
+use datafusion_common::{DataFusionError, Result};
 use datafusion_expr::{ColumnarValue, Operator};
 use datafusion_physical_expr::PhysicalExpr;
 use datafusion_physical_expr::expressions::{BinaryExpr, Column};
@@ -45,6 +46,8 @@ enum Kind {
     Chain(Operator),
     /// A result of CASE. DataFusion repeats a constant there, so its copies are counted first.
     Branch,
+    /// Its first operand, or the error whose message is the second.
+    Postponed,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -63,7 +66,7 @@ impl Node {
     fn create(kind: Kind, operands: Vec<Expr>, data_type: DataType) -> Expr {
         let own = match kind {
             Kind::Call(function) => fallible::call(function, &operands, &data_type),
-            _ => false,
+            other => other == Kind::Postponed,
         };
         Arc::new(Self {
             fallible: own || operands.iter().any(can_fail),
@@ -133,6 +136,13 @@ impl PhysicalExpr for Node {
                 Arc::new(float::compare(&left, operator, &right, order)?)
             }
             Kind::Chain(operator) => self.chain(operator, batch)?,
+            Kind::Postponed => {
+                let messages = column(self.operand(1)?, batch)?;
+                if let Some(message) = as_string_array(&messages)?.iter().flatten().next() {
+                    return Err(DataFusionError::Execution(message.to_owned()));
+                }
+                return self.operand(0)?.evaluate(batch);
+            }
             Kind::Branch => {
                 let value = self.operand(0)?.evaluate(batch)?;
                 size::spend_on_copies(&value, batch.num_rows())

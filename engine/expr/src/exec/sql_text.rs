@@ -21,7 +21,8 @@ pub(super) fn of_node(kind: Kind, operands: &[Expr]) -> String {
         }
         (Kind::Coalesce, _) => call("COALESCE", operands),
         (Kind::In, [value, items @ ..]) => format!("{} IN ({})", operand(value), list(items)),
-        (Kind::In | Kind::Branch, _) => list(operands),
+        (Kind::Postponed, [value, _]) => text(value),
+        (Kind::In | Kind::Branch | Kind::Postponed, _) => list(operands),
     };
     shortened(&text).into_owned()
 }

@@ -9,7 +9,7 @@ mod step;
 mod timeouts;
 mod values;
 
-use arrow::array::{ArrayRef, BooleanArray, RecordBatch, UInt32Array};
+use arrow::array::{ArrayRef, AsArray, BooleanArray, RecordBatch, UInt32Array};
 use arrow::compute::{
     SortColumn, SortOptions, concat_batches, filter_record_batch, lexsort_to_indices,
     take_record_batch,
@@ -17,14 +17,15 @@ use arrow::compute::{
 use arrow::datatypes::{Schema, SchemaRef};
 use std::sync::Arc;
 use weir_dataflow::key::{EncodedKeys, KeyEncoder};
-use weir_dataflow::{Batch, Error, OpenContext, OperatorStates, Result};
+use weir_dataflow::{Batch, Error, OpenContext, OperatorStates, Result, postponed};
+use weir_expr::ExprError;
 use weir_expr::eval::Projector;
 use weir_layout::tables::number::{HOLDS, TIMERS};
 use weir_layout::tables::{self, Batches, Declare, Runs};
 use weir_proto::v1;
 use weir_proto::v1::match_recognize::Skip as SkipKind;
 
-use crate::calc::{decode_projection, expression_error};
+use crate::calc::expression_error;
 use crate::failed_rows::FailedRows;
 use crate::input::{check_kinds, schemas};
 use crate::late::LateRows;
@@ -37,7 +38,7 @@ use crate::state::{
 use crate::window::millis;
 use partition::Partition;
 use pattern::{Pattern, Skip, Variable};
-use step::Stepper;
+use step::{Match, Stepper};
 use values::{Condition, Values};
 
 /// See [`v1::MatchRecognize`].
@@ -65,8 +66,8 @@ pub struct MatchRecognize {
     failed: FailedRows,
     keys: BatchKeys,
     rows: EncodedKeys,
-    /// Matches that were found: partition, and values.
-    found: Vec<(u32, RecordBatch)>,
+    /// With their partitions.
+    found: Vec<(u32, Match)>,
 }
 
 fn pattern(spec: &v1::MatchRecognize) -> Result<Pattern> {
@@ -131,8 +132,7 @@ impl KeyedOperator for MatchRecognize {
         let conditions = conditions.collect::<Result<Vec<_>>>()?;
         let output = &context.output_schema;
         let measured: Vec<usize> = (spec.partition_columns.len()..output.fields().len()).collect();
-        let measures =
-            decode_projection(&spec.measures, &values.schema, &output.project(&measured)?)?;
+        let measures = values.measures(&spec.measures, output.project(&measured)?)?;
         let time_column = spec.time_column as usize;
         let pending = pending.map(|pending| TimeBuffer::new(&pending, time_column, context));
         Ok(Self {
@@ -228,8 +228,11 @@ impl MatchRecognize {
             .progress
             .in_time(rows, &self.encoder, |row| times.value(row))?;
         let in_time = BooleanArray::from(in_time);
-        self.late
-            .except(rows, &in_time, self.progress.furthest_ms());
+        self.late.except(
+            &postponed::without(rows)?,
+            &in_time,
+            self.progress.furthest_ms(),
+        );
         let rows = filter_record_batch(rows, &in_time)?;
         pending.add(&rows, millis(rows.column(time))?.values())
     }
@@ -269,12 +272,15 @@ impl MatchRecognize {
         self.partitions.group(&mut self.keys);
         let held = |slot: &u32| (*slot, self.partitions.get(*slot).hold_ms());
         let held: Vec<_> = self.keys.distinct.iter().map(held).collect();
+        let failures = rows.columns().get(postponed::width(rows.schema_ref()));
+        let failures = failures.map(|failures| failures.as_binary());
+        let rows = &postponed::without(rows)?;
         let narrow = self.values.narrow(rows)?;
         self.values.encoder().encode_into(&narrow, &mut self.rows)?;
         // An error counts only if a run tests that row, so the condition is then evaluated for each run.
         let known = self.conditions.iter().map(|condition| {
             let local = condition.as_ref().filter(|condition| condition.is_local)?;
-            self.values.test_rows(local, &narrow).ok()
+            self.values.test_rows(local, &narrow, failures).ok()
         });
         let stepper = Stepper {
             pattern: &self.pattern,
@@ -282,6 +288,7 @@ impl MatchRecognize {
             values: &self.values,
             failed: &self.failed,
             rows,
+            failures,
             known: known.collect(),
         };
         for (row, (slot, time_ms)) in self.keys.slots.iter().zip(times).enumerate() {
@@ -289,7 +296,7 @@ impl MatchRecognize {
                 stepper.step(partition, (row, self.rows.get(row)), *time_ms)
             })?;
             self.found
-                .extend(found.into_iter().map(|values| (*slot, values)));
+                .extend(found.into_iter().map(|matched| (*slot, matched)));
         }
         held.into_iter()
             .for_each(|(slot, held_ms)| self.set_timers(slot, held_ms));
@@ -307,8 +314,15 @@ impl MatchRecognize {
             .map(|(slot, _)| self.partitions.key(*slot))
             .collect();
         let keys = self.encoder.decode(&keys)?;
-        let values = concat_batches(&self.values.schema, found.iter().map(|(_, values)| values))?;
+        let values = concat_batches(
+            &self.values.schema,
+            found.iter().map(|(_, matched)| &matched.values),
+        )?;
         let measured = self.failed.split(found.len(), |range| {
+            let mut matches = found[range.clone()].iter();
+            if let Some(error) = matches.find_map(|(_, matched)| matched.error.as_ref()) {
+                return Err(ExprError::of_row(error));
+            }
             let measures = self.measures.apply(&values.slice(range.start, range.len()));
             Ok((range, measures?))
         });

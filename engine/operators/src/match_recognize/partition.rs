@@ -1,11 +1,14 @@
-//! The rows and runs of one partition. Stored as the number of the first row, the rows, the partial runs and the waiting matches.
+//! The rows and runs of one partition. Stored as the number of the first row, the rows, the partial runs, the waiting matches and any
+//! postponed failures.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 
 use weir_dataflow::Result;
 
 use super::pattern::{Run, Runs};
 use crate::codec::{Reader, put_bytes, put_signed, put_unsigned};
+use crate::postponed;
 use crate::state::Value;
 
 /// Rows that runs hold, and the runs.
@@ -14,7 +17,9 @@ pub struct Partition {
     /// Number of the first of `rows`, and of the next one if there is none.
     pub first: u64,
     pub rows: VecDeque<Box<[u8]>>,
-    /// What `rows` take in memory: counting them at each row would take longer the longer a run is.
+    /// The [`postponed`] failures of some of `rows`, by their numbers.
+    failures: BTreeMap<u64, Box<[u8]>>,
+    /// What `rows` and `failures` take in memory: counting them at each row would take longer the longer a run is.
     row_bytes: usize,
     pub runs: Runs,
     /// The time of a pending timeout timer, if one is known. It is not stored.
@@ -33,9 +38,23 @@ impl Partition {
         self.rows.push_back(row);
     }
 
-    /// Undoes [`Self::push`].
+    /// Adds the postponed failures of a row.
+    pub fn add_failures(&mut self, row: u64, failures: &[u8]) {
+        self.row_bytes += cost(failures);
+        self.failures.insert(row, failures.into());
+    }
+
+    /// Takes back the last row.
     pub fn pop(&mut self) {
         self.row_bytes -= self.rows.pop_back().map_or(0, |row| cost(&row));
+        let failures = self.failures.remove(&self.next_row());
+        self.row_bytes -= failures.map_or(0, |failures| cost(&failures));
+    }
+
+    /// The first postponed error under `key` in these rows.
+    pub fn failure(&self, rows: Range<u64>, key: &str) -> Option<&str> {
+        let mut failures = self.failures.range(rows);
+        failures.find_map(|(_, failures)| postponed::message(failures, key))
     }
 
     /// The bytes of a row that a run holds.
@@ -55,6 +74,11 @@ impl Partition {
         let gone_bytes: usize = self.rows.drain(..gone).map(|row| cost(&row)).sum();
         self.row_bytes = self.row_bytes.saturating_sub(gone_bytes);
         self.first += gone as u64;
+        while let Some(entry) = self.failures.first_entry()
+            && *entry.key() < self.first
+        {
+            self.row_bytes -= cost(&entry.remove());
+        }
     }
 
     /// The latest watermark at which no waiting match would be late.
@@ -91,6 +115,10 @@ impl Value for Partition {
                 }
             }
         }
+        for (row, failures) in &self.failures {
+            put_unsigned(*row, out);
+            put_bytes(failures, out);
+        }
     }
 
     fn decode(reader: &mut Reader<'_>) -> Result<Self> {
@@ -103,6 +131,9 @@ impl Value for Partition {
         }
         partition.runs.partial = read_runs(reader)?;
         partition.runs.complete = read_runs(reader)?;
+        while !reader.0.is_empty() {
+            partition.add_failures(reader.unsigned()?, reader.bytes()?);
+        }
         Ok(partition)
     }
 }
@@ -150,7 +181,11 @@ mod tests {
         for row in [b"a".as_slice(), b"", b"ccc"] {
             partition.push(row.into());
         }
-        assert_eq!(partition.row_bytes, 3 * 24 + 4);
+        partition.add_failures(8, b"\x01k\x03bad");
+        assert_eq!(partition.failure(7..9, "k"), Some("bad"));
+        assert_eq!(partition.failure(7..8, "k"), None);
+        assert_eq!(partition.failure(7..9, "edited"), None);
+        assert_eq!(partition.row_bytes, 4 * 24 + 4 + 6);
         let mut bytes = Vec::new();
         partition.encode(&mut bytes);
         assert_eq!(Partition::decode(&mut Reader(&bytes)).unwrap(), partition);

@@ -4,7 +4,7 @@
 //! variable has. As in Flink's CEP library: an optional or reluctant variable lets both ways be tried; a greedy one is left only by a row for
 //! which its condition does not hold; a match waits until no run that began earlier is under way; and the rows to skip end other runs and matches.
 
-use weir_dataflow::{Error, Result};
+use weir_dataflow::Result;
 
 /// A variable of the pattern.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,6 +24,19 @@ pub enum Skip {
     ToNextRow,
     ToFirst(usize),
     ToLast(usize),
+}
+
+/// A match after which there is no row to skip to. Matching goes on at its second row.
+#[derive(Debug, thiserror::Error)]
+pub enum SkipError {
+    #[error(
+        "MATCH_RECOGNIZE: AFTER MATCH SKIP TO '{0}' skips to the first row of the match, which would cause an infinite loop; skip TO NEXT ROW instead"
+    )]
+    FirstRow(String),
+    #[error(
+        "MATCH_RECOGNIZE: AFTER MATCH SKIP TO '{0}' failed because the match has no row mapped to '{0}'; skip to a variable that is not optional"
+    )]
+    NoRow(String),
 }
 
 /// PATTERN, WITHIN and AFTER MATCH.
@@ -74,7 +87,7 @@ impl Pattern {
     /// matches that are found now.
     ///
     /// # Errors
-    /// Of `test`, and for a skip to where there is no row.
+    /// Of `test`.
     pub fn step(
         &self,
         runs: &mut Runs,
@@ -82,7 +95,7 @@ impl Pattern {
         time_ms: i64,
         test: &mut dyn FnMut(usize, &Run) -> Result<bool>,
     ) -> Result<Vec<Run>> {
-        let mut found = self.advance(runs, time_ms)?;
+        let mut found = self.advance(runs, time_ms);
         let fresh = Run {
             start: row,
             start_ms: time_ms,
@@ -91,17 +104,14 @@ impl Pattern {
         for run in std::mem::take(&mut runs.partial).into_iter().chain([fresh]) {
             self.take(run, runs, test)?;
         }
-        found.extend(self.resolve(runs)?);
+        found.extend(self.resolve(runs));
         Ok(found)
     }
 
     /// Gives up the runs that would be too long at this time.
-    ///
-    /// # Errors
-    /// For a skip to where there is no row.
-    pub fn advance(&self, runs: &mut Runs, time_ms: i64) -> Result<Vec<Run>> {
+    pub fn advance(&self, runs: &mut Runs, time_ms: i64) -> Vec<Run> {
         if self.within_ms == 0 {
-            return Ok(Vec::new());
+            return Vec::new();
         }
         runs.partial
             .retain(|run| time_ms.saturating_sub(run.start_ms) < self.within_ms);
@@ -157,7 +167,7 @@ impl Pattern {
     }
 
     /// The matches that no earlier run can come before, oldest first.
-    fn resolve(&self, runs: &mut Runs) -> Result<Vec<Run>> {
+    fn resolve(&self, runs: &mut Runs) -> Vec<Run> {
         let mut found = Vec::new();
         loop {
             let oldest = runs.complete.iter().enumerate();
@@ -165,13 +175,13 @@ impl Pattern {
                 .map(|(index, run)| (index, run.start))
                 .min_by_key(|(_, start)| *start)
             else {
-                return Ok(found);
+                return found;
             };
             if runs.partial.iter().any(|run| run.start < start) {
-                return Ok(found);
+                return found;
             }
             let matched = runs.complete.remove(index);
-            let next = self.next_start(&matched)?;
+            let next = self.next_start(&matched).unwrap_or(matched.start + 1);
             runs.partial.retain(|run| run.start >= next);
             runs.complete.retain(|run| run.start >= next);
             found.push(matched);
@@ -179,19 +189,13 @@ impl Pattern {
     }
 
     /// The first row at which another match may begin.
-    fn next_start(&self, matched: &Run) -> Result<u64> {
+    pub fn next_start(&self, matched: &Run) -> std::result::Result<u64, SkipError> {
         let to = |variable: usize, row: Option<u64>| {
             let name = &self.variables[variable].name;
             match row {
                 Some(row) if row > matched.start => Ok(row),
-                Some(_) => Err(Error::Data(format!(
-                    "MATCH_RECOGNIZE: AFTER MATCH SKIP TO '{name}' skips to the first row of the \
-                     match, which would cause an infinite loop"
-                ))),
-                None => Err(Error::Data(format!(
-                    "MATCH_RECOGNIZE: AFTER MATCH SKIP TO '{name}' failed because the match has \
-                     no row mapped to '{name}'"
-                ))),
+                Some(_) => Err(SkipError::FirstRow(name.clone())),
+                None => Err(SkipError::NoRow(name.clone())),
             }
         };
         match self.skip {
@@ -348,22 +352,28 @@ mod tests {
     }
 
     #[test]
-    fn a_skip_to_nowhere_is_an_error() {
-        for (text, rows, skip, reason) in [
-            ("A B", "A B", Skip::ToFirst(0), "first row"),
-            ("A B? C", "A C", Skip::ToLast(1), "no row mapped to 'B'"),
+    fn a_skip_to_nowhere_is_an_error_of_its_match() {
+        for (text, counts, skip, reason) in [
+            ("A B", vec![1, 1], Skip::ToFirst(0), "first row"),
+            (
+                "A B? C",
+                vec![1, 0, 1],
+                Skip::ToLast(1),
+                "no row mapped to 'B'",
+            ),
         ] {
-            let pattern = pattern(text, skip);
-            let mut runs = Runs::default();
-            let rows: Vec<&str> = rows.split(' ').collect();
-            let result = (0u64..).zip(&rows).try_for_each(|(row, letters)| {
-                let mut test = |variable: usize, _: &Run| {
-                    Ok(letters.contains(pattern.variables[variable].name.as_str()))
-                };
-                pattern.step(&mut runs, row, 0, &mut test).map(drop)
-            });
-            let error = result.unwrap_err().to_string();
+            let matched = Run {
+                start: 0,
+                start_ms: 0,
+                counts,
+            };
+            let error = pattern(text, skip)
+                .next_start(&matched)
+                .unwrap_err()
+                .to_string();
             assert!(error.contains(reason), "{error}");
         }
+        let optional = pattern("A B? C", Skip::ToLast(1));
+        assert_eq!(matches(&optional, "A AC B C"), ["A0 C1", "A1 B2 C3"]);
     }
 }

@@ -1,12 +1,34 @@
 //! Gives one row to the runs of its partition, and decides what a failed DEFINE costs.
 
-use arrow::array::{BooleanArray, RecordBatch};
+use arrow::array::{Array, BinaryArray, BooleanArray, RecordBatch};
 use weir_dataflow::{Error, Result};
 
 use super::partition::Partition;
-use super::pattern::{Pattern, Run, Runs};
+use super::pattern::{Pattern, Run, Runs, SkipError};
 use super::values::{Condition, Values};
 use crate::failed_rows::FailedRows;
+
+/// A match that was found.
+pub struct Match {
+    /// One row of [`Values::schema`].
+    pub values: RecordBatch,
+    pub error: Option<SkipError>,
+}
+
+impl Match {
+    pub fn new(
+        pattern: &Pattern,
+        values: &Values,
+        partition: &Partition,
+        run: &Run,
+        time_ms: i64,
+    ) -> Result<Self> {
+        Ok(Self {
+            values: values.of_match(partition, run, time_ms)?,
+            error: pattern.next_start(run).err(),
+        })
+    }
+}
 
 /// The rows of a batch, and how they are matched.
 pub struct Stepper<'a> {
@@ -15,20 +37,25 @@ pub struct Stepper<'a> {
     pub values: &'a Values,
     pub failed: &'a FailedRows,
     pub rows: &'a RecordBatch,
+    /// The postponed failures of each row.
+    pub failures: Option<&'a BinaryArray>,
     /// By variable: its result for each row, if that is known in advance.
     pub known: Vec<Option<BooleanArray>>,
 }
 
 impl Stepper<'_> {
-    /// Returns the values of the matches that are found now.
+    /// Returns the matches that are found now.
     pub fn step(
         &self,
         partition: &mut Partition,
         (row, encoded): (usize, &[u8]),
         time_ms: i64,
-    ) -> Result<Vec<RecordBatch>> {
+    ) -> Result<Vec<Match>> {
         let number = partition.next_row();
         partition.push(encoded.into());
+        if let Some(failures) = self.failures.filter(|failures| failures.is_valid(row)) {
+            partition.add_failures(number, failures.value(row));
+        }
         let mut runs = std::mem::take(&mut partition.runs);
         let before: Option<Runs> = self.failed.diverts_errors().then(|| runs.clone());
         let mut failed_runs = Vec::new();
@@ -67,7 +94,7 @@ impl Stepper<'_> {
         }
         let found = matches
             .iter()
-            .map(|run| self.values.of_match(partition, run, time_ms))
+            .map(|run| Match::new(self.pattern, self.values, partition, run, time_ms))
             .collect();
         partition.runs = runs;
         partition.forget();

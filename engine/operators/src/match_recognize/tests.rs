@@ -1,5 +1,6 @@
 use std::sync::Arc;
 
+use arrow::array::BinaryArray;
 use arrow::datatypes::{DataType, Field, Schema};
 use datafusion_expr::Operator as Comparison;
 use datafusion_physical_expr::PhysicalExpr;
@@ -112,6 +113,68 @@ fn a_row_that_was_late_before_a_restore_is_in_no_match() {
         ],
     );
     assert_eq!(seen, ["+I 1 9 4 5"]);
+}
+
+/// The pattern after a Calc that has postponed the failures of the value under `key`.
+fn postponing(key: &str) -> Fixture {
+    let mut spec = spec();
+    spec.postponed.insert(2, key.to_owned());
+    let failing = with_failure(&rows(&[]), 0);
+    Fixture::new(
+        Kind::MatchRecognize(spec),
+        &[failing.data().schema()],
+        integers(4),
+    )
+}
+
+/// The row at `time_ms` has failed under the key `k`.
+fn with_failure(rows: &Batch, time_ms: i64) -> Batch {
+    let times = millis(rows.data().column(1)).unwrap();
+    let failures = times
+        .values()
+        .iter()
+        .map(|time| (*time == time_ms).then_some(b"\x01k\x03bad"));
+    let failures: ArrayRef = Arc::new(BinaryArray::from_iter(failures));
+    let fields = [&input().fields()[..], &[Arc::new(postponed::field())]].concat();
+    let columns = [rows.data().columns(), &[failures]].concat();
+    Batch::inserts(RecordBatch::try_new(Arc::new(Schema::new(fields)), columns).unwrap())
+}
+
+#[test]
+fn a_postponed_failure_survives_a_restore_unless_its_expression_is_edited() {
+    let (first, rest) = (rows(&[(1, 10, 9), (1, 20, 6)]), rows(&[(1, 40, 7)]));
+    // The failed row waits for the watermark, or is in a partial match.
+    for watermark_ms in [0, 10] {
+        let mut harness = postponing("k").open();
+        harness.push(0, with_failure(&first, 10)).unwrap();
+        rows_until(&mut harness, watermark_ms);
+        let snapshot = harness.snapshot().unwrap();
+        let error = postponing("k")
+            .restore(&snapshot)
+            .watermark(50)
+            .unwrap_err();
+        assert_eq!(error.to_string(), "bad");
+        for (edited, rest) in [
+            (postponing("other"), with_failure(&rest, 0)),
+            (fixture(spec()), rest.clone()),
+        ] {
+            let mut harness = edited.restore(&snapshot);
+            harness.push(0, rest).unwrap();
+            assert_eq!(rows_until(&mut harness, 50), ["+I 1 9 6 7"]);
+        }
+    }
+}
+
+#[test]
+fn rows_that_were_stored_without_failures_are_restored() {
+    let mut harness = fixture(spec()).open();
+    harness.push(0, rows(&[(1, 10, 9), (1, 20, 6)])).unwrap();
+    rows_until(&mut harness, 10);
+    let mut harness = postponing("k").restore(&harness.snapshot().unwrap());
+    harness
+        .push(0, with_failure(&rows(&[(1, 40, 7)]), 0))
+        .unwrap();
+    assert_eq!(rows_until(&mut harness, 50), ["+I 1 9 6 7"]);
 }
 
 #[test]

@@ -1,10 +1,10 @@
 //! The timers of MATCH_RECOGNIZE: runs that exceed WITHIN, and the watermark that waiting matches hold back.
 
-use arrow::array::RecordBatch;
 use weir_dataflow::Result;
 
 use super::MatchRecognize;
 use super::partition::Partition;
+use super::step::Match;
 use crate::state::{Context, KeyedOperator, State};
 
 /// If no match waits for a run, its timeout only frees memory. Such timers are rounded up to multiples of this.
@@ -56,7 +56,7 @@ impl MatchRecognize {
                 let held_ms = self.partitions.get(slot).hold_ms();
                 let found = self.time_out(slot, now_ms)?;
                 self.found
-                    .extend(found.into_iter().map(|values| (slot, values)));
+                    .extend(found.into_iter().map(|matched| (slot, matched)));
                 if now_ms != i64::MAX {
                     self.set_timers(slot, held_ms);
                 }
@@ -67,7 +67,7 @@ impl MatchRecognize {
         Ok(())
     }
 
-    fn time_out(&mut self, slot: u32, now_ms: i64) -> Result<Vec<RecordBatch>> {
+    fn time_out(&mut self, slot: u32, now_ms: i64) -> Result<Vec<Match>> {
         let (is_end, mut found) = (now_ms == i64::MAX, Vec::new());
         self.partitions.update(slot, |partition| {
             partition.timer_ms = partition.timer_ms.filter(|set_ms| *set_ms > now_ms);
@@ -76,8 +76,14 @@ impl MatchRecognize {
                 true => self.pattern.next_timeout(&partition.runs),
                 false => Some(now_ms),
             } {
-                for run in self.pattern.advance(&mut partition.runs, time_ms)? {
-                    found.push(self.values.of_match(partition, &run, time_ms)?);
+                for run in self.pattern.advance(&mut partition.runs, time_ms) {
+                    found.push(Match::new(
+                        &self.pattern,
+                        &self.values,
+                        partition,
+                        &run,
+                        time_ms,
+                    )?);
                 }
                 if !is_end || time_ms == i64::MAX {
                     break;

@@ -1,16 +1,20 @@
 //! What conditions and measures read of a match: the first or last rows of a variable, or of all, and aggregates over its rows.
+//!
+//! A value that cannot be computed is NULL, and has its error in another column. It fails only an expression that goes on to read it.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, BooleanArray, RecordBatch, new_null_array};
-use arrow::datatypes::{Schema, SchemaRef};
+use arrow::array::{ArrayRef, BinaryArray, BooleanArray, RecordBatch, StringArray, new_null_array};
+use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use datafusion_physical_expr::PhysicalExpr;
 use datafusion_physical_expr::utils::collect_columns;
 use weir_dataflow::agg::MATCH_ROWTIME;
 use weir_dataflow::key::KeyEncoder;
 use weir_dataflow::schema::decode_schema;
 use weir_dataflow::{Error, Result};
-use weir_expr::eval::evaluate;
+use weir_expr::codec::edit;
+use weir_expr::eval::{Projector, evaluate};
 use weir_layout::tables::{Aggregates, Columns};
 use weir_proto::v1;
 use weir_proto::v1::match_value::Pick;
@@ -18,7 +22,8 @@ use weir_proto::v1::match_value::Pick;
 use super::partition::Partition;
 use super::pattern::Run;
 use crate::accumulator::{Accumulators, AggregatePlan, results};
-use crate::calc::{decode, expression_error};
+use crate::calc::{decode, expression_error, expression_of};
+use crate::postponed;
 use crate::state::rows_of;
 use crate::window_aggregate::emit::times_of;
 
@@ -28,6 +33,8 @@ struct Value {
     from: From,
     /// MATCH_ROWTIME() in event time.
     is_rowtime: bool,
+    /// The key under which the failures of its argument are postponed.
+    postponed: Option<String>,
 }
 
 enum From {
@@ -45,8 +52,11 @@ pub struct Values {
     read: SchemaRef,
     encoder: KeyEncoder,
     values: Vec<Value>,
+    /// The column of the error, by value that can fail.
+    errors: BTreeMap<usize, usize>,
+    /// The values, then their errors.
     pub schema: SchemaRef,
-    /// `schema` with names such as `FIRST(A.price)`.
+    /// The values with names such as `FIRST(A.price)`.
     labels: SchemaRef,
     nulls: Vec<ArrayRef>,
 }
@@ -103,6 +113,10 @@ impl Values {
                 Ok(Value {
                     variable: value.variable.map(|variable| variable as usize),
                     is_rowtime: value.function == MATCH_ROWTIME && !spec.processing_time,
+                    postponed: value
+                        .columns
+                        .iter()
+                        .find_map(|column| spec.postponed.get(column).cloned()),
                     from: match value.pick() {
                         Pick::First => From::First(offset, picked?),
                         Pick::Last => From::Last(offset, picked?),
@@ -134,8 +148,27 @@ impl Values {
                 let column = column.map_or("*", |column| read.field(column).name().as_str());
                 field.as_ref().clone().with_name(label(spec, value, column))
             });
+        let labels = Arc::new(Schema::new(labels.collect::<Vec<_>>()));
+        let can_fail = |index: &usize| {
+            values[*index].postponed.is_some() || matches!(values[*index].from, From::Aggregate(_))
+        };
+        let errors = BTreeMap::from_iter((0..values.len()).filter(can_fail).zip(values.len()..));
+        let error = |value: &usize| {
+            Arc::new(Field::new(
+                schema.field(*value).name(),
+                DataType::Utf8,
+                true,
+            ))
+        };
+        let fields = schema
+            .fields()
+            .iter()
+            .cloned()
+            .chain(errors.keys().map(error));
+        let schema = Arc::new(Schema::new(Vec::from_iter(fields)));
         Ok(Self {
-            labels: Arc::new(Schema::new(labels.collect::<Vec<_>>())),
+            labels,
+            errors,
             encoder: KeyEncoder::new(&read, &all)?,
             nulls: schema
                 .fields()
@@ -149,15 +182,42 @@ impl Values {
         })
     }
 
+    /// An expression over the values, which raises the error of one that it reads.
+    fn expression(&self, expr: &v1::Expr) -> Result<Arc<dyn PhysicalExpr>> {
+        let checked = self.errors.iter().map(|(value, error)| {
+            (
+                *value,
+                edit::unless_failed(*value, self.schema.field(*value), *error),
+            )
+        });
+        let checked = BTreeMap::from_iter(checked);
+        decode(
+            &edit::substitute(expr, &|value| checked.get(&value))?,
+            &self.schema,
+        )
+    }
+
+    /// Computes `output` from rows of [`Self::schema`].
+    pub fn measures(&self, measures: &[v1::NamedExpr], output: Schema) -> Result<Projector> {
+        let exprs = measures
+            .iter()
+            .map(|measure| self.expression(expression_of(measure)?));
+        Ok(Projector::new(
+            exprs.collect::<Result<_>>()?,
+            Arc::new(output),
+        )?)
+    }
+
     /// The condition of a variable.
     pub fn condition(&self, expr: &v1::Expr, variable: usize) -> Result<Condition> {
-        let expr = decode(expr, &self.schema)?;
-        let columns = collect_columns(&expr);
-        let mut needed = Vec::from_iter(columns.iter().map(|column| column.index()));
-        needed.sort_unstable();
+        let needed = Vec::from_iter(edit::columns_read(expr)?);
+        let expr = self.expression(expr)?;
         let is_local = |part: &Arc<dyn PhysicalExpr>| {
-            collect_columns(part).iter().all(|column| {
-                let value = &self.values[column.index()];
+            let columns = collect_columns(part);
+            let mut read = columns
+                .iter()
+                .filter_map(|column| self.values.get(column.index()));
+            read.all(|value| {
                 let is_own = value.variable.is_none_or(|of| of == variable);
                 is_own && matches!(value.from, From::Last(0, _))
             })
@@ -183,7 +243,8 @@ impl Values {
 
     /// Rows of [`Self::schema`] as a dead letter shows them.
     pub fn labelled(&self, values: &RecordBatch) -> Result<RecordBatch> {
-        rows_of(&self.labels, values.columns().to_vec(), values.num_rows())
+        let columns = values.columns()[..self.values.len()].to_vec();
+        rows_of(&self.labels, columns, values.num_rows())
     }
 
     /// The columns of rows that are read later.
@@ -197,13 +258,26 @@ impl Values {
     }
 
     /// Whether a local condition holds, for each of some rows (see [`Self::narrow`]).
-    pub fn test_rows(&self, condition: &Condition, rows: &RecordBatch) -> Result<BooleanArray> {
-        let mut columns: Vec<ArrayRef> = Vec::with_capacity(self.values.len());
-        for (value, field) in self.values.iter().zip(self.schema.fields()) {
-            columns.push(match value.from {
-                From::Last(0, column) => rows.column(column).clone(),
-                _ => new_null_array(field.data_type(), rows.num_rows()),
-            });
+    pub fn test_rows(
+        &self,
+        condition: &Condition,
+        rows: &RecordBatch,
+        failures: Option<&BinaryArray>,
+    ) -> Result<BooleanArray> {
+        let fields = self.schema.fields().iter();
+        let mut columns =
+            Vec::from_iter(fields.map(|field| new_null_array(field.data_type(), rows.num_rows())));
+        for index in &condition.needed {
+            let value = &self.values[*index];
+            if let From::Last(0, column) = value.from {
+                columns[*index] = rows.column(column).clone();
+            }
+            if let (Some(key), Some(failures)) = (&value.postponed, failures) {
+                let errors = failures
+                    .iter()
+                    .map(|failures| postponed::message(failures?, key));
+                columns[self.errors[index]] = Arc::new(StringArray::from_iter(errors));
+            }
         }
         condition.test(&rows_of(&self.schema, columns, rows.num_rows())?)
     }
@@ -215,27 +289,43 @@ impl Values {
         partition: &Partition,
         run: &Run,
     ) -> Result<RecordBatch> {
-        let mut columns = self.nulls.clone();
-        let mut rows = Decoded::default();
-        for value in &condition.needed {
-            columns[*value] = self.value(*value, partition, run, &mut rows)?;
-        }
+        let columns = self.columns_of(condition.needed.iter().copied(), partition, run)?;
         rows_of(&self.schema, columns, 1)
     }
 
     /// All values of a match that is emitted at `time_ms`, as one row of [`Self::schema`].
     pub fn of_match(&self, partition: &Partition, run: &Run, time_ms: i64) -> Result<RecordBatch> {
-        let mut rows = Decoded::default();
-        let columns = (0..self.values.len())
-            .map(|value| match self.values[value].is_rowtime {
-                true => times_of(
-                    std::iter::once(time_ms),
-                    self.schema.field(value).data_type(),
-                ),
-                false => self.value(value, partition, run, &mut rows),
-            })
-            .collect::<Result<_>>()?;
+        let all = 0..self.values.len();
+        let is_rowtime = |value: &usize| self.values[*value].is_rowtime;
+        let of_rows = all.clone().filter(|value| !is_rowtime(value));
+        let mut columns = self.columns_of(of_rows, partition, run)?;
+        for value in all.filter(is_rowtime) {
+            let data_type = self.schema.field(value).data_type();
+            columns[value] = times_of(std::iter::once(time_ms), data_type)?;
+        }
         rows_of(&self.schema, columns, 1)
+    }
+
+    /// The other values are NULL.
+    fn columns_of(
+        &self,
+        values: impl Iterator<Item = usize>,
+        partition: &Partition,
+        run: &Run,
+    ) -> Result<Vec<ArrayRef>> {
+        let (mut columns, mut decoded) = (self.nulls.clone(), Decoded::default());
+        for value in values {
+            match (
+                self.value(value, partition, run, &mut decoded),
+                self.errors.get(&value),
+            ) {
+                (Err(Error::Data(message) | Error::Expression(message)), Some(error)) => {
+                    columns[*error] = Arc::new(StringArray::from(vec![message]));
+                }
+                (column, _) => columns[value] = column?,
+            }
+        }
+        Ok(columns)
     }
 
     fn value(
@@ -247,14 +337,23 @@ impl Values {
     ) -> Result<ArrayRef> {
         let of = &self.values[value];
         let mut rows = run.rows(of.variable);
+        let check = |rows| {
+            let failure = of
+                .postponed
+                .as_ref()
+                .and_then(|key| partition.failure(rows, key));
+            failure.map_or(Ok(()), |message| Err(Error::Expression(message.to_owned())))
+        };
         let (row, column) = match &of.from {
             From::First(offset, column) => (rows.nth(*offset as usize), *column),
             From::Last(offset, column) => (rows.nth_back(*offset as usize), *column),
             From::Aggregate(plan) => {
+                check(rows.clone())?;
                 let bytes: Vec<&[u8]> = rows.filter_map(|row| partition.row(row)).collect();
                 return aggregate(plan, &self.decode(&bytes)?);
             }
         };
+        row.map_or(Ok(()), |row| check(row..row + 1))?;
         let Some(bytes) = row.and_then(|row| partition.row(row)) else {
             return Ok(self.nulls[value].clone());
         };

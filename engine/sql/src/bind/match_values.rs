@@ -443,7 +443,7 @@ pub(super) fn resolve(
             let at = projection.iter().position(|known| *known == typed);
             of = Some(at.unwrap_or_else(|| {
                 projection.push(typed);
-                columns.push(column(&format!("$argument{index}"), field));
+                columns.push(column(&format!("{}{index}", MatchValue::ARGUMENT), field));
                 columns.len() - 1
             }));
         }

@@ -50,6 +50,7 @@ impl Lowering<'_> {
             holds_watermark: measured
                 .iter()
                 .any(|it| it.time == Some(TimeAttribute::Rowtime)),
+            postponed: Default::default(),
         };
         let inputs = exchange(&inputs, 0, &partition);
         let meaning = meaning::match_recognize(matching);

@@ -63,8 +63,8 @@ pub(super) fn source_projection(
                 (
                     input,
                     Kind::Calc(v1::Calc {
-                        filter: None,
                         projection,
+                        ..v1::Calc::default()
                     }),
                 )
             }

@@ -14,7 +14,7 @@ use arrow::ipc::writer::StreamWriter;
 use weir_common::key_group::{KeyGroup, key_group_of_hash};
 use weir_dataflow::key::KeyEncoder;
 use weir_dataflow::state::StateRange;
-use weir_dataflow::{Error, Result, StateTable, StateWrites};
+use weir_dataflow::{Error, Result, StateTable, StateWrites, postponed};
 
 use crate::codec::{Reader, ordered};
 use crate::state::State;
@@ -292,13 +292,12 @@ impl RowsCodec {
     fn decode(&self, value: &[u8]) -> Result<Vec<RecordBatch>> {
         let decode = |batch: std::result::Result<RecordBatch, ArrowError>| {
             let batch = batch?;
-            if batch.schema().fields().len() != self.schema.fields().len() {
+            if postponed::width(batch.schema_ref()) != postponed::width(&self.schema) {
                 return Err(Error::Restore(
                     "the columns in the window join's state do not match the query".to_owned(),
                 ));
             }
-            let columns = batch.columns().to_vec();
-            Ok(RecordBatch::try_new(self.schema.clone(), columns)?)
+            postponed::restored(&batch, &self.schema)
         };
         StreamReader::try_new(value, None)?.map(decode).collect()
     }
