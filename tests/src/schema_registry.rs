@@ -88,6 +88,20 @@ async fn version(
     }
 }
 
+async fn versions(
+    State(schemas): State<Arc<Mutex<Schemas>>>,
+    Path(subject): Path<String>,
+    headers: HeaderMap,
+) -> Answer {
+    if let Err(refusal) = admit(&schemas, &headers) {
+        return refusal;
+    }
+    match schemas.lock().unwrap().subjects.get(&subject) {
+        Some(ids) => (StatusCode::OK, Json((1..=ids.len()).collect())),
+        None => refusal(StatusCode::NOT_FOUND, 40401, "Subject not found"),
+    }
+}
+
 async fn register(
     State(schemas): State<Arc<Mutex<Schemas>>>,
     Path(subject): Path<String>,
@@ -184,7 +198,7 @@ impl SchemaRegistry {
         let router = Router::new()
             .route("/schemas/ids/{id}", get(schema))
             .route("/subjects/{subject}", post(number))
-            .route("/subjects/{subject}/versions", post(register))
+            .route("/subjects/{subject}/versions", post(register).get(versions))
             .route("/subjects/{subject}/versions/{version}", get(version))
             .with_state(Arc::clone(&schemas));
         let listener = runtime.block_on(tokio::net::TcpListener::bind("127.0.0.1:0"))?;

@@ -50,10 +50,8 @@ impl FramedOptions {
     }
 
     pub(crate) fn protobuf(options: &OptionReader<'_>, prefix: &str) -> Result<Self> {
-        let mut conversion = Conversion::read(options, prefix)?;
-        conversion.keeps_presence = true;
         let body = Body::Protobuf {
-            conversion,
+            conversion: Conversion::read(options, prefix)?,
             message_name: options
                 .text(&format!("{prefix}message-name"))
                 .map(str::to_owned),

@@ -82,6 +82,14 @@ struct IdResponse {
     id: u32,
 }
 
+/// `None` if the registry does not have the answer, or refuses it.
+fn if_told<T>(answer: Result<T>) -> Result<Option<T>> {
+    match answer {
+        Err(error) if error.is_fatal() => Ok(None),
+        answer => answer.map(Some),
+    }
+}
+
 impl ConfluentClient {
     pub(super) fn read(
         options: &OptionReader<'_>,
@@ -172,15 +180,33 @@ impl ConfluentClient {
         self.uses_latest
     }
 
-    /// `None` if the subject has no schema, or the registry does not tell.
-    pub(crate) async fn latest_id(&self) -> Result<Option<SchemaId>> {
+    /// The schemas of all versions of the subject, also the soft-deleted ones, whose records may remain. Only the latest if the registry
+    /// does not list them, and none if it does not tell that either.
+    pub(crate) async fn subject_ids(&self) -> Result<Vec<SchemaId>> {
         let Some(subject) = &self.subject else {
-            return Ok(None);
+            return Ok(Vec::new());
         };
-        match self.latest_of(subject).await {
-            Err(error) if error.is_fatal() => Ok(None),
-            found => found.map(Some),
+        let about = format!("subject '{subject}'");
+        let versions = |base: &Url, version: Option<&str>| {
+            let path = ["subjects", subject, "versions"].into_iter().chain(version);
+            let mut url = join(base, &Vec::from_iter(path));
+            url.query_pairs_mut().append_pair("deleted", "true");
+            url
+        };
+        let listed = self
+            .call::<Vec<u32>>(&about, &|base| versions(base, None), None)
+            .await;
+        let mut ids = Vec::new();
+        let Some(listed) = if_told(listed)? else {
+            ids.extend(if_told(self.latest_of(subject).await)?);
+            return Ok(ids);
+        };
+        for version in listed.iter().map(u32::to_string) {
+            let url = |base: &Url| versions(base, Some(&version));
+            let found = if_told(self.call(&about, &url, None).await)?;
+            ids.extend(found.map(|IdResponse { id }| SchemaId::from(id)));
         }
+        Ok(ids)
     }
 
     async fn latest_of(&self, subject: &str) -> Result<SchemaId> {

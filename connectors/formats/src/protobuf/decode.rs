@@ -4,16 +4,15 @@ use std::sync::Arc;
 
 use arrow::datatypes::{SchemaRef, TimeUnit};
 use prost::encoding::WireType;
-use prost_reflect::Syntax;
 
-use super::ProtobufOptions;
+use super::Conversion;
 use super::mapping::{Encoding, Field, Message, Shape, Target};
 use super::scan::Scanned;
 use super::wire::{Raw, Reader, Span, unzigzag};
 use crate::column::{Column, Values};
 use crate::{DecodeError, Decoded, Decoder, decoded};
 
-/// Java's name for a number that a proto3 enum does not define.
+/// Java's name for a number that its enum does not define.
 const UNRECOGNIZED: &str = "UNRECOGNIZED";
 
 type Read = Result<(), String>;
@@ -24,27 +23,16 @@ pub(super) struct ProtobufDecoder {
     columns: Vec<Column>,
     /// One for each level of nesting.
     levels: Vec<Scanned>,
-    defaults: Defaults,
+    reads_defaults: bool,
     ignore_errors: bool,
-}
-
-/// Which absent fields are read as their default value rather than NULL.
-#[derive(Clone, Copy)]
-struct Defaults {
-    /// Scalars that can tell their default value from being unset.
-    optional_scalars: bool,
-    scalars: bool,
-    others: bool,
 }
 
 impl ProtobufDecoder {
     pub(super) fn new(
         message: Message,
         schema: &SchemaRef,
-        options: &ProtobufOptions,
+        conversion: &Conversion,
     ) -> weir_dataflow::Result<Self> {
-        // As in Flink, the syntax of the outermost message decides for all of them.
-        let is_proto3 = options.message.parent_file().syntax() == Syntax::Proto3;
         Ok(Self {
             schema: Arc::clone(schema),
             columns: schema
@@ -54,13 +42,8 @@ impl ProtobufDecoder {
                 .collect::<weir_dataflow::Result<_>>()?,
             levels: (0..message.depth()).map(|_| Scanned::default()).collect(),
             message,
-            defaults: Defaults {
-                optional_scalars: options.conversion.read_default_values
-                    || (is_proto3 && !options.conversion.keeps_presence),
-                scalars: options.conversion.read_default_values || is_proto3,
-                others: options.conversion.read_default_values,
-            },
-            ignore_errors: options.conversion.ignore_parse_errors,
+            reads_defaults: conversion.read_default_values,
+            ignore_errors: conversion.ignore_parse_errors,
         })
     }
 
@@ -78,7 +61,7 @@ impl Decoder for ProtobufDecoder {
         for (index, bytes) in records.iter().enumerate() {
             let record = Record {
                 bytes,
-                defaults: self.defaults,
+                reads_defaults: self.reads_defaults,
             };
             let whole = [Raw {
                 bits: 0,
@@ -116,7 +99,7 @@ impl Decoder for ProtobufDecoder {
 /// Each method appends to its columns. After an error, the caller takes back the partial row.
 struct Record<'r> {
     bytes: &'r [u8],
-    defaults: Defaults,
+    reads_defaults: bool,
 }
 
 impl Record<'_> {
@@ -145,15 +128,9 @@ impl Record<'_> {
         Ok(())
     }
 
+    /// Whether an absent field is its default rather than NULL. A scalar without presence is absent because it has that value.
     fn reads_default(&self, field: &Field) -> bool {
-        match (field.shape, &field.target) {
-            (_, Target::Message(_) | Target::Serialized | Target::Timestamp(_)) => {
-                self.defaults.others
-            }
-            (Shape::Single, _) if field.has_presence => self.defaults.optional_scalars,
-            (Shape::Single, _) => self.defaults.scalars,
-            _ => self.defaults.others,
-        }
+        self.reads_defaults || (field.shape == Shape::Single && !field.has_presence)
     }
 
     fn field(
@@ -174,10 +151,8 @@ impl Record<'_> {
                 let (scanned, levels) = levels.split_first_mut().ok_or(TOO_DEEP)?;
                 for value in values {
                     scanned.scan(entry, self.bytes, std::slice::from_ref(value))?;
-                    if !scanned.has_unknown_enum {
-                        self.value(&entry.fields[0], &scanned.values[0], keys, levels)?;
-                        self.value(&entry.fields[1], &scanned.values[1], items, levels)?;
-                    }
+                    self.value(&entry.fields[0], &scanned.values[0], keys, levels)?;
+                    self.value(&entry.fields[1], &scanned.values[1], items, levels)?;
                 }
                 offsets.push(keys.len() as i32);
             }
@@ -199,23 +174,26 @@ impl Record<'_> {
             Some(last) => (last.bits, last.span.of(self.bytes)),
             None => (field.default.0, field.default.1.as_slice()),
         };
-        let out_of_range = || format!("field '{}' is out of range for its column", field.path);
+        let out_of_range = || out_of_range(field);
         match (&field.target, &mut column.values) {
-            (Target::Number(encoding), values) => push_number(values, *encoding, bits),
-            (Target::Text { is_strict }, Values::Text(texts)) => match std::str::from_utf8(content)
-            {
-                Ok(_) => texts.push(content),
-                Err(_) if *is_strict => {
-                    return Err(format!("field '{}' is not valid UTF-8", field.path));
-                }
-                Err(_) => texts.push(String::from_utf8_lossy(content).as_bytes()),
-            },
+            (Target::Number(encoding), values) => {
+                push_number(values, *encoding, field.wire, bits).ok_or_else(out_of_range)?;
+            }
+            (Target::Text, Values::Text(_)) if std::str::from_utf8(content).is_err() => {
+                return Err(format!(
+                    "field '{}' is not valid UTF-8; to read it, declare it as `bytes` in the schema",
+                    field.path
+                ));
+            }
+            (Target::Text, Values::Text(texts)) => texts.push(content),
             (Target::Bytes, Values::Binary(values)) => values.push(content),
             (Target::EnumName(known), Values::Text(texts)) => {
                 texts.push(known.name(bits as i32).unwrap_or(UNRECOGNIZED).as_bytes());
             }
             (Target::EnumNumber(_), values) => {
-                push_enum(values, bits as i32).ok_or_else(out_of_range)?
+                let number = i64::from(bits as i32) as u64;
+                push_number(values, Encoding::Plain, field.wire, number)
+                    .ok_or_else(out_of_range)?;
             }
             (Target::Message(message), Values::Row(columns)) => {
                 self.row(message, occurrences, columns, levels)?
@@ -254,32 +232,41 @@ impl Record<'_> {
 
 const TOO_DEEP: &str = "the message is nested deeper than its columns";
 
-fn push_number(values: &mut Values, encoding: Encoding, bits: u64) {
-    match (values, encoding) {
-        (Values::Boolean(values), _) => values.push(bits != 0),
-        (Values::Int32(values), Encoding::Zigzag) => {
-            values.push(unzigzag((bits as u32).into()) as i32)
-        }
-        (Values::Int32(values), _) => values.push(bits as i32),
-        (Values::Int64(values), Encoding::Zigzag) => values.push(unzigzag(bits)),
-        (Values::Int64(values), Encoding::Unsigned32) => values.push((bits as u32).into()),
-        (Values::Int64(values), _) => values.push(bits as i64),
-        (Values::Float32(values), _) => values.push(f32::from_bits(bits as u32)),
-        (Values::Float64(values), _) => values.push(f64::from_bits(bits)),
-        // The mapping admits no other column for a number.
-        _ => {}
-    }
-}
-
-fn push_enum(values: &mut Values, number: i32) -> Option<()> {
+/// `None` if the column cannot hold the number.
+fn push_number(values: &mut Values, encoding: Encoding, wire: WireType, bits: u64) -> Option<()> {
+    let integer: i128 = match (encoding, wire) {
+        (Encoding::Unsigned(_), _) => bits.into(),
+        (Encoding::Zigzag, _) => unzigzag(bits).into(),
+        (Encoding::Plain, WireType::ThirtyTwoBit) => (bits as i32).into(),
+        (Encoding::Plain, _) => (bits as i64).into(),
+    };
     match values {
-        Values::Int8(values) => values.push(number.try_into().ok()?),
-        Values::Int16(values) => values.push(number.try_into().ok()?),
-        Values::Int32(values) => values.push(number),
-        Values::Int64(values) => values.push(number.into()),
+        Values::Boolean(values) => values.push(bits != 0),
+        Values::Int8(values) => values.push(integer.try_into().ok()?),
+        Values::Int16(values) => values.push(integer.try_into().ok()?),
+        Values::Int32(values) => values.push(integer.try_into().ok()?),
+        Values::Int64(values) => values.push(integer.try_into().ok()?),
+        Values::Decimal(values, precision, _) if integer < 10_i128.pow((*precision).into()) => {
+            values.push(integer);
+        }
+        Values::Float32(values) => values.push(f32::from_bits(bits as u32)),
+        Values::Float64(values) => values.push(f64::from_bits(bits)),
         _ => return None,
     }
     Some(())
+}
+
+fn out_of_range(field: &Field) -> String {
+    let advice = match field.target {
+        Target::Number(Encoding::Unsigned(u64::MAX)) => "; declare it as DECIMAL(20, 0)",
+        Target::Number(Encoding::Unsigned(_)) => "; declare it as BIGINT",
+        Target::EnumNumber(_) => "; declare it as INT",
+        _ => "",
+    };
+    format!(
+        "field '{}' is out of range for its column{advice}",
+        field.path
+    )
 }
 
 /// `None` outside the years 1 to 9999, which both Protobuf and SQL require, or if the unit cannot hold the value.

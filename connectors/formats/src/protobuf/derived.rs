@@ -70,16 +70,18 @@ fn value_type(column: &str, field: &Field, nested: &mut String) -> Result<String
 }
 
 /// A field that `derived` has under another number than `earlier`. Readers of the earlier schema would take it for another field.
-/// Also a new field with a number that `earlier` has for another one.
+/// Also a new field with a number that `earlier` has for another one, or reserves.
 pub(crate) fn renumbered_field(
     derived: &MessageDescriptor,
     earlier: &MessageDescriptor,
 ) -> Option<String> {
     derived.fields().find_map(|field| {
         let Some(old) = earlier.get_field_by_name(field.name()) else {
-            return earlier
-                .get_field(field.number())
-                .map(|_| field.name().to_owned());
+            let is_reserved = earlier
+                .reserved_ranges()
+                .any(|range| range.contains(&field.number()));
+            let is_taken = is_reserved || earlier.get_field(field.number()).is_some();
+            return is_taken.then(|| field.name().to_owned());
         };
         if old.number() != field.number() {
             return Some(field.name().to_owned());

@@ -13,7 +13,7 @@ use crate::{EncodedRecords, Encoder};
 pub(super) struct ProtobufEncoder {
     message: Message,
     /// Written for a NULL string in an array or map.
-    null_string: String,
+    null_string: Option<String>,
 }
 
 impl Encoder for ProtobufEncoder {
@@ -28,7 +28,7 @@ impl Encoder for ProtobufEncoder {
 }
 
 impl ProtobufEncoder {
-    pub(super) fn new(message: Message, null_string: String) -> Result<Self> {
+    pub(super) fn new(message: Message, null_string: Option<String>) -> Result<Self> {
         check_required(&message)?;
         Ok(Self {
             message,
@@ -46,17 +46,24 @@ impl ProtobufEncoder {
         let set_column = |index: usize| columns.get(index).filter(|column| !column.is_null(row));
         for (_, index) in &message.by_number {
             let field = &message.fields[*index];
-            // As in Flink, the last column of a oneof that is not NULL wins.
+            let Some(column) = set_column(*index) else {
+                if field.is_required {
+                    return Err(refusal(field, "is NULL, but its field is required"));
+                }
+                continue;
+            };
             let mut rivals = field
                 .rivals
                 .iter()
                 .filter_map(|number| message.index_of(*number));
-            match set_column(*index) {
-                None if field.is_required => return Err(required_is_null(field)),
-                None => {}
-                Some(_) if rivals.any(|rival| rival > *index && set_column(rival).is_some()) => {}
-                Some(column) => self.field(out, field, column, row)?,
+            if let Some(rival) = rivals.find(|rival| set_column(*rival).is_some()) {
+                let rival = &message.fields[rival].path;
+                let reason = format!(
+                    "and column '{rival}' both have a value, but belong to one oneof; make one of them NULL"
+                );
+                return Err(refusal(field, &reason));
             }
+            self.field(out, field, column, row)?;
         }
         Ok(())
     }
@@ -93,7 +100,7 @@ impl ProtobufEncoder {
         }
     }
 
-    /// Writes one value with its tag. NULL, which only occurs in an array or map, becomes the default of its type.
+    /// Writes one value with its tag. It can be NULL only in an array or map.
     fn tagged(
         &self,
         out: &mut Vec<u8>,
@@ -122,11 +129,14 @@ impl ProtobufEncoder {
         column: &Column<'_>,
         row: usize,
     ) -> Result<()> {
-        let is_null = column.is_null(row);
         match (&column.cells, &field.target) {
-            (Cells::Text(_), _) if is_null => out.extend_from_slice(self.null_string.as_bytes()),
-            (_, Target::Message(message)) if is_null => self.message(out, message, &[], row)?,
-            _ if is_null => {}
+            (_, target) if column.is_null(row) => {
+                let literal = self
+                    .null_string
+                    .as_ref()
+                    .filter(|_| matches!(target, Target::Text));
+                out.extend_from_slice(literal.ok_or_else(|| null_element(field))?.as_bytes());
+            }
             (Cells::Text(values), _) => out.extend_from_slice(values.value(row).as_bytes()),
             (Cells::Binary(values), _) => out.extend_from_slice(values.value(row)),
             (Cells::Row(columns), Target::Message(message)) => {
@@ -143,73 +153,66 @@ impl ProtobufEncoder {
                     }
                 }
             }
-            _ => {
-                return Err(Error::Internal(format!(
-                    "column '{}' does not fit its field",
-                    field.path
-                )));
-            }
+            _ => return Err(misfit(field)),
         }
         Ok(())
     }
 }
 
 fn number(out: &mut Vec<u8>, field: &Field, column: &Column<'_>, row: usize) -> Result<()> {
-    let bits = bits(field, column, row);
-    if matches!(field.target, Target::Number(Encoding::Unsigned32)) && u32::try_from(bits).is_err()
-    {
-        return Err(Error::Data(format!(
-            "format 'protobuf': column '{}' has a value outside the range of its unsigned 32-bit field",
-            field.path
-        )));
-    }
-    write_number(out, field.wire, bits);
+    write_number(out, field.wire, bits(field, column, row)?);
     Ok(())
 }
 
 /// Whether a scalar has the value that proto3 omits.
 fn is_zero(field: &Field, column: &Column<'_>, row: usize) -> bool {
     match (&field.target, &column.cells) {
-        (Target::Text { .. }, Cells::Text(values)) => values.value(row).is_empty(),
+        (Target::Text, Cells::Text(values)) => values.value(row).is_empty(),
         (_, Cells::Binary(values)) => values.value(row).is_empty(),
-        _ => bits(field, column, row) == 0,
+        _ => matches!(bits(field, column, row), Ok(0)),
     }
 }
 
-/// The wire bits of a number or enum value. As in Flink, a value that the enum does not define becomes its first value.
-fn bits(field: &Field, column: &Column<'_>, row: usize) -> u64 {
-    let cells = if column.is_null(row) {
-        &Cells::Null
-    } else {
-        &column.cells
+/// The wire bits of a number or enum value.
+fn bits(field: &Field, column: &Column<'_>, row: usize) -> Result<u64> {
+    let undefined = || {
+        refusal(
+            field,
+            "has a value that its enum does not define; names are case-sensitive",
+        )
     };
-    let integer = match cells {
-        Cells::Float32(values) => return values.value(row).to_bits().into(),
-        Cells::Float64(values) => return values.value(row).to_bits(),
-        Cells::Exact(Exact::Boolean(values)) => Some(values.value(row).into()),
-        Cells::Exact(Exact::Int8(values)) => Some(values.value(row).into()),
-        Cells::Exact(Exact::Int16(values)) => Some(values.value(row).into()),
-        Cells::Exact(Exact::Int32(values)) => Some(values.value(row).into()),
-        Cells::Exact(Exact::Int64(values)) => Some(values.value(row)),
-        _ => None::<i64>,
+    let integer: i128 = match (&column.cells, &field.target) {
+        _ if column.is_null(row) => return Err(null_element(field)),
+        (Cells::Float32(values), _) => return Ok(values.value(row).to_bits().into()),
+        (Cells::Float64(values), _) => return Ok(values.value(row).to_bits()),
+        (Cells::Exact(Exact::Boolean(values)), _) => values.value(row).into(),
+        (Cells::Exact(Exact::Int8(values)), _) => values.value(row).into(),
+        (Cells::Exact(Exact::Int16(values)), _) => values.value(row).into(),
+        (Cells::Exact(Exact::Int32(values)), _) => values.value(row).into(),
+        (Cells::Exact(Exact::Int64(values)), _) => values.value(row).into(),
+        (Cells::Decimal(values, _), _) => values.value(row),
+        (Cells::Text(names), Target::EnumName(known)) => {
+            known.number(names.value(row)).ok_or_else(undefined)?.into()
+        }
+        _ => return Err(misfit(field)),
     };
-    match (&field.target, cells) {
-        (Target::EnumName(known), Cells::Text(names)) => {
-            i64::from(known.number(names.value(row)).unwrap_or(known.first)) as u64
+    match &field.target {
+        Target::EnumNumber(known) => {
+            let number = i32::try_from(integer).ok();
+            let number = number.filter(|number| !known.is_closed || known.name(*number).is_some());
+            number.map(|_| integer as u64).ok_or_else(undefined)
         }
-        (Target::EnumName(known) | Target::EnumNumber(known), _) => {
-            let number = integer.and_then(|number| i32::try_from(number).ok());
-            i64::from(
-                number
-                    .filter(|number| known.name(*number).is_some())
-                    .unwrap_or(known.first),
-            ) as u64
+        Target::Number(Encoding::Unsigned(largest)) => {
+            let bits = u64::try_from(integer).ok().filter(|bits| bits <= largest);
+            bits.ok_or_else(|| {
+                refusal(
+                    field,
+                    &format!("has a value outside the range of its unsigned field, 0 to {largest}"),
+                )
+            })
         }
-        (Target::Number(Encoding::Zigzag), _) => zigzag(integer.unwrap_or(0)),
-        (Target::Number(Encoding::Unsigned32), Cells::Exact(Exact::Int32(_))) => {
-            (integer.unwrap_or(0) as u32).into()
-        }
-        _ => integer.unwrap_or(0) as u64,
+        Target::Number(Encoding::Zigzag) => Ok(zigzag(integer as i64)),
+        _ => Ok(integer as u64),
     }
 }
 
@@ -227,9 +230,25 @@ fn check_required(message: &Message) -> Result<()> {
         })
 }
 
-fn required_is_null(field: &Field) -> Error {
+/// `reason` continues a sentence about the column.
+fn refusal(field: &Field, reason: &str) -> Error {
     Error::Data(format!(
-        "format 'protobuf': column '{}' is NULL, but its field is required",
+        "format 'protobuf': column '{}' {reason}",
         field.path
     ))
+}
+
+fn null_element(field: &Field) -> Error {
+    let advice = match field.target {
+        Target::Text => "remove it, or set the format's option 'write-null-string-literal'",
+        _ => "remove or replace it",
+    };
+    refusal(
+        field,
+        &format!("has a NULL in an ARRAY or MAP, which Protobuf cannot represent; {advice}"),
+    )
+}
+
+fn misfit(field: &Field) -> Error {
+    Error::Internal(format!("column '{}' does not fit its field", field.path))
 }

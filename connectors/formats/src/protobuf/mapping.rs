@@ -37,8 +37,6 @@ pub(super) struct Field {
     pub(super) is_required: bool,
     /// Whether the default value is written too.
     pub(super) has_presence: bool,
-    /// The values of a proto2 enum, which treats any other as an unknown field.
-    pub(super) closed_enum: Option<Enum>,
     /// The default as on the wire: the bits of a number, or the content of a string.
     pub(super) default: (u64, Vec<u8>),
 }
@@ -59,10 +57,7 @@ pub(super) enum Target {
     /// The field has no column.
     None,
     Number(Encoding),
-    /// Invalid UTF-8 is an error in proto3, and is replaced in proto2.
-    Text {
-        is_strict: bool,
-    },
+    Text,
     Bytes,
     EnumName(Enum),
     EnumNumber(Enum),
@@ -77,8 +72,8 @@ pub(super) enum Target {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Encoding {
     Plain,
-    /// A negative `INT` stands for a `uint32` of 2^31 or more.
-    Unsigned32,
+    /// With the largest value of the field.
+    Unsigned(u64),
     Zigzag,
 }
 
@@ -87,8 +82,8 @@ pub(super) struct Enum {
     /// Sorted by number. Of several aliases, the first is kept.
     names: Vec<(i32, String)>,
     numbers: HashMap<String, i32>,
-    /// The number of the first declared value.
-    pub(super) first: i32,
+    /// As in proto2: a number without a name must not be written.
+    pub(super) is_closed: bool,
 }
 
 impl Enum {
@@ -101,13 +96,12 @@ impl Enum {
             .iter()
             .map(|(number, name)| (name.clone(), *number))
             .collect();
-        let first = names.first().map_or(0, |(number, _)| *number);
         names.sort_by_key(|(number, _)| *number);
         names.dedup_by_key(|(number, _)| *number);
         Self {
             names,
             numbers,
-            first,
+            is_closed: descriptor.parent_file().syntax() == Syntax::Proto2,
         }
     }
 
@@ -192,7 +186,6 @@ impl Field {
         let members = descriptor.containing_oneof().into_iter();
         let members =
             members.flat_map(|oneof| oneof.fields().map(|it| it.number()).collect::<Vec<_>>());
-        let is_proto2 = descriptor.parent_file().syntax() == Syntax::Proto2;
         Ok(Self {
             path,
             number,
@@ -207,7 +200,6 @@ impl Field {
             is_required: descriptor.is_required(),
             has_presence: descriptor.supports_presence()
                 || descriptor.parent_message().is_map_entry(),
-            closed_enum: kind.as_enum().filter(|_| is_proto2).map(Enum::new),
             default: default_of(descriptor),
         })
     }
@@ -241,17 +233,16 @@ fn value_target(field: &FieldDescriptor, column: &Column, path: &str) -> Result<
         (Kind::Bool, Sql::Boolean)
         | (Kind::Float, Sql::Float32)
         | (Kind::Double, Sql::Float64)
-        | (Kind::Int32 | Kind::Fixed32 | Kind::Sfixed32, Sql::Int32)
-        | (Kind::Int64 | Kind::Uint64 | Kind::Fixed64 | Kind::Sfixed64, Sql::Int64) => {
-            Target::Number(Encoding::Plain)
+        | (Kind::Int32 | Kind::Sfixed32, Sql::Int32)
+        | (Kind::Int64 | Kind::Sfixed64, Sql::Int64) => Target::Number(Encoding::Plain),
+        (Kind::Uint32 | Kind::Fixed32, Sql::Int32 | Sql::Int64 | Sql::Decimal128(_, 0)) => {
+            Target::Number(Encoding::Unsigned(u32::MAX.into()))
         }
-        (Kind::Uint32, Sql::Int32) | (Kind::Uint32 | Kind::Fixed32, Sql::Int64) => {
-            Target::Number(Encoding::Unsigned32)
+        (Kind::Uint64 | Kind::Fixed64, Sql::Int64 | Sql::Decimal128(_, 0)) => {
+            Target::Number(Encoding::Unsigned(u64::MAX))
         }
         (Kind::Sint32, Sql::Int32) | (Kind::Sint64, Sql::Int64) => Target::Number(Encoding::Zigzag),
-        (Kind::String, Sql::Utf8) => Target::Text {
-            is_strict: field.parent_file().syntax() == Syntax::Proto3,
-        },
+        (Kind::String, Sql::Utf8) => Target::Text,
         (Kind::Bytes, Sql::Binary) => Target::Bytes,
         (Kind::Enum(values), Sql::Utf8) => Target::EnumName(Enum::new(&values)),
         (Kind::Enum(values), Sql::Int8 | Sql::Int16 | Sql::Int32 | Sql::Int64) => {
@@ -311,7 +302,8 @@ fn mismatch(field: &FieldDescriptor, column: &Column, path: &str) -> Error {
         Kind::Double => "DOUBLE",
         Kind::Int32 | Kind::Sint32 | Kind::Sfixed32 => "INT",
         Kind::Uint32 | Kind::Fixed32 => "INT or BIGINT",
-        Kind::Int64 | Kind::Uint64 | Kind::Sint64 | Kind::Fixed64 | Kind::Sfixed64 => "BIGINT",
+        Kind::Int64 | Kind::Sint64 | Kind::Sfixed64 => "BIGINT",
+        Kind::Uint64 | Kind::Fixed64 => "BIGINT or DECIMAL(20, 0)",
         Kind::String => "STRING",
         Kind::Bytes => "BYTES",
         Kind::Enum(_) => "STRING or INT",

@@ -49,9 +49,7 @@ pub(super) struct ProtobufOptions {
 pub(super) struct Conversion {
     pub(super) ignore_parse_errors: bool,
     read_default_values: bool,
-    null_string: String,
-    /// Whether an unset `optional` field of proto3 is NULL. Flink's format reads it as the default value.
-    pub(super) keeps_presence: bool,
+    null_string: Option<String>,
 }
 
 impl Conversion {
@@ -61,8 +59,7 @@ impl Conversion {
         Ok(Self {
             ignore_parse_errors: options.boolean(&key("ignore-parse-errors"))? == Some(true),
             read_default_values: options.boolean(&key("read-default-values"))? == Some(true),
-            null_string: null_string.unwrap_or_default().to_owned(),
-            keeps_presence: false,
+            null_string: null_string.map(str::to_owned),
         })
     }
 }
@@ -94,7 +91,11 @@ impl ProtobufOptions {
 
     pub(super) fn decoder(&self, read: &SchemaRef) -> Result<Box<dyn Decoder>> {
         let message = Message::new(&self.message, read.fields(), "")?;
-        Ok(Box::new(ProtobufDecoder::new(message, read, self)?))
+        Ok(Box::new(ProtobufDecoder::new(
+            message,
+            read,
+            &self.conversion,
+        )?))
     }
 
     pub(super) fn encoder(&self, schema: &SchemaRef) -> Result<Box<dyn Encoder>> {

@@ -258,13 +258,10 @@ impl Expansion {
             Kind::Float => DataType::Float32,
             Kind::Double => DataType::Float64,
             Kind::Int32 | Kind::Sint32 | Kind::Sfixed32 => DataType::Int32,
-            Kind::Uint32
-            | Kind::Fixed32
-            | Kind::Int64
-            | Kind::Uint64
-            | Kind::Sint64
-            | Kind::Fixed64
-            | Kind::Sfixed64 => DataType::Int64,
+            Kind::Uint32 | Kind::Fixed32 | Kind::Int64 | Kind::Sint64 | Kind::Sfixed64 => {
+                DataType::Int64
+            }
+            Kind::Uint64 | Kind::Fixed64 => DataType::Decimal128(20, 0),
             Kind::String | Kind::Enum(_) => DataType::Utf8,
             Kind::Bytes => DataType::Binary,
         };

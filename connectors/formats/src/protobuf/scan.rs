@@ -12,8 +12,6 @@ use super::wire::{Raw, Reader};
 pub(super) struct Scanned {
     /// All occurrences of each field of the [`Message`].
     pub(super) values: Vec<Vec<Raw>>,
-    /// Whether a value was dropped because its proto2 enum does not define it.
-    pub(super) has_unknown_enum: bool,
 }
 
 impl Scanned {
@@ -28,7 +26,6 @@ impl Scanned {
             self.values.resize_with(message.fields.len(), Vec::new);
         }
         self.values.iter_mut().for_each(Vec::clear);
-        self.has_unknown_enum = false;
         for part in parts {
             let mut reader = Reader::new(record, part.span);
             while !reader.is_empty() {
@@ -59,11 +56,6 @@ impl Scanned {
 
     fn add(&mut self, message: &Message, index: usize, value: Raw) {
         let field = &message.fields[index];
-        let known = field.closed_enum.as_ref();
-        if known.is_some_and(|known| known.name(value.bits as i32).is_none()) {
-            self.has_unknown_enum = true;
-            return;
-        }
         for rival in field
             .rivals
             .iter()

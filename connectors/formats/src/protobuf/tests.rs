@@ -8,11 +8,11 @@ use proptest::prelude::*;
 use weir_connectors_api::OptionReader;
 use weir_connectors_api::testing::options;
 use weir_dataflow::testing::{batch, schema};
-use weir_dataflow::{Batch, Result};
+use weir_dataflow::{Batch, Error, Result};
 
 use super::with_embedded_schemas;
-use crate::json::{JsonEncoder, JsonOptions};
-use crate::{EncodedRecords, Format};
+use crate::json::{JsonDecoder, JsonEncoder, JsonOptions};
+use crate::{Decoder, EncodedRecords, Format};
 
 const PROTO3: &str = r#"syntax = "proto3";
     import "google/protobuf/timestamp.proto";
@@ -96,24 +96,149 @@ fn rewrite(proto: &str, columns: &[(&str, DataType)], record: &[u8]) -> Vec<u8> 
     out.bytes
 }
 
+/// The record of a row that is given as JSON.
+fn write(proto: &str, columns: &[(&str, DataType)], row: &str) -> Result<Vec<u8>> {
+    let table = schema(columns);
+    let mut json = JsonDecoder::new(Arc::clone(&table), &JsonOptions::default())?;
+    let rows = Batch::inserts(json.decode(&[row.as_bytes()]).unwrap().columns);
+    let mut out = EncodedRecords::default();
+    format(proto).encoder(&table)?.encode(&rows, &mut out)?;
+    Ok(out.bytes)
+}
+
 #[test]
-fn an_unsigned_field_is_whole_in_a_bigint() {
-    let proto = r#"syntax = "proto3"; message M { uint32 n = 1; }"#;
-    let (columns, record) = ([("n", DataType::Int64)], b"\x08\xff\xff\xff\xff\x0f");
-    assert_eq!(read(proto, &columns, record), r#"{"n":4294967295}"#);
-    assert_eq!(rewrite(proto, &columns, record), record);
-    let table = schema(&columns);
-    let negative = batch(&table, "-1").unwrap();
-    let written = format(proto)
-        .encoder(&table)
-        .unwrap()
-        .encode(&negative, &mut EncodedRecords::default());
-    assert!(
-        written
-            .unwrap_err()
-            .to_string()
-            .contains("outside the range")
+fn an_unsigned_value_is_whole_or_out_of_range() {
+    let decimal = |precision| DataType::Decimal128(precision, 0);
+    let (max32, max64) = (i128::from(u32::MAX), i128::from(u64::MAX));
+    for (kind, record, largest, wide, narrow) in [
+        (
+            "uint32",
+            &b"\x08\xff\xff\xff\xff\x0f"[..],
+            max32,
+            DataType::Int64,
+            DataType::Int32,
+        ),
+        (
+            "fixed32",
+            b"\x0d\xff\xff\xff\xff",
+            max32,
+            DataType::Int64,
+            DataType::Int32,
+        ),
+        (
+            "uint64",
+            b"\x08\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01",
+            max64,
+            decimal(20),
+            DataType::Int64,
+        ),
+        (
+            "fixed64",
+            b"\x09\xff\xff\xff\xff\xff\xff\xff\xff",
+            max64,
+            decimal(20),
+            decimal(19),
+        ),
+    ] {
+        let proto = format!(r#"syntax = "proto3"; message M {{ {kind} n = 1; }}"#);
+        let (wide, narrow) = ([("n", wide)], [("n", narrow)]);
+        let row = |value: i128| format!(r#"{{"n":{value}}}"#);
+        assert_eq!(read(&proto, &wide, record), row(largest));
+        assert_eq!(write(&proto, &wide, &row(largest)).unwrap(), record);
+        assert!(
+            read(&proto, &narrow, record).contains("out of range for its column; declare it as")
+        );
+        for (columns, value) in [(&wide, largest + 1), (&wide, -1), (&narrow, -1)] {
+            let error = write(&proto, columns, &row(value)).unwrap_err();
+            assert!(error.to_string().contains("outside the range"), "{error}");
+        }
+    }
+    let widened = b"\x08\x80\x80\x80\x80\x10";
+    assert!(read(PROTO3, &[("id", DataType::Int32)], widened).contains("out of range"));
+}
+
+#[test]
+fn an_unset_field_is_null_if_it_has_presence() {
+    let proto = r#"syntax = "proto3"; message M { optional int32 a = 1; int32 b = 2; oneof o { int32 c = 3; } }"#;
+    let columns = ["a", "b", "c"].map(|name| (name, DataType::Int32));
+    assert_eq!(read(proto, &columns, b""), r#"{"a":null,"b":0,"c":null}"#);
+    assert_eq!(
+        read(proto, &columns, b"\x08\0\x18\0"),
+        r#"{"a":0,"b":0,"c":0}"#
     );
+    let table = schema(&columns);
+    let zeros = with(
+        "M",
+        &[
+            ("protobuf.schema", proto),
+            ("protobuf.read-default-values", "true"),
+        ],
+    );
+    let decoded = zeros
+        .unwrap()
+        .decoder(&table, &table)
+        .unwrap()
+        .decode(&[b""]);
+    assert_eq!(
+        &decoded.unwrap().columns,
+        batch(&table, "0 0 0").unwrap().data()
+    );
+}
+
+#[test]
+fn a_value_that_a_message_cannot_hold_is_refused() {
+    let columns = |color| {
+        [
+            ("id", DataType::Int32),
+            ("color", color),
+            ("text", DataType::Utf8),
+            ("number", DataType::Int32),
+            ("list", DataType::new_list(DataType::Int32, true)),
+        ]
+    };
+    let (named, numbered) = (columns(DataType::Utf8), columns(DataType::Int64));
+    assert_eq!(
+        write(PROTO3, &numbered[..], r#"{"color": 9}"#).unwrap(),
+        b"\x38\x09"
+    );
+    for (proto, columns, row, reason) in [
+        (
+            PROTO3,
+            &named[..],
+            r#"{"color": "blue"}"#,
+            "'color' has a value that its enum",
+        ),
+        (
+            PROTO3,
+            &numbered[..],
+            r#"{"color": 4294967296}"#,
+            "does not define",
+        ),
+        (
+            PROTO2,
+            &numbered[..2],
+            r#"{"id": 1, "color": 9}"#,
+            "does not define",
+        ),
+        (
+            PROTO3,
+            &named[..],
+            r#"{"text": "a", "number": 1}"#,
+            "one oneof",
+        ),
+        (
+            PROTO3,
+            &named[..],
+            r#"{"list": [1, null]}"#,
+            "'list' has a NULL",
+        ),
+    ] {
+        let error = write(proto, columns, row).unwrap_err();
+        assert!(
+            matches!(&error, Error::Data(message) if message.contains(reason)),
+            "{error}"
+        );
+    }
 }
 
 #[test]
@@ -136,12 +261,15 @@ fn repeated_occurrences_are_merged() {
 #[test]
 fn a_member_without_a_column_clears_its_oneof() {
     let text = [("text", DataType::Utf8)];
-    assert_eq!(read(PROTO3, &text, b"\x2a\x01a\x30\x01"), r#"{"text":""}"#);
+    assert_eq!(
+        read(PROTO3, &text, b"\x2a\x01a\x30\x01"),
+        r#"{"text":null}"#
+    );
     assert_eq!(read(PROTO3, &text, b"\x30\x01\x2a\x01a"), r#"{"text":"a"}"#);
 }
 
 #[test]
-fn unknown_enum_values_depend_on_the_syntax() {
+fn an_undefined_enum_number_is_not_taken_for_another_value() {
     let name = [("color", DataType::Utf8)];
     assert_eq!(
         read(PROTO3, &name, b"\x38\x09"),
@@ -153,14 +281,8 @@ fn unknown_enum_values_depend_on_the_syntax() {
     );
     assert_eq!(
         read(PROTO2, &name, b"\x08\x01\x10\x02\x10\x09"),
-        r#"{"color":"BLUE"}"#
+        r#"{"color":"UNRECOGNIZED"}"#
     );
-    let columns = [
-        ("id", DataType::Int32),
-        ("colors", map(DataType::Int32, DataType::Utf8)),
-    ];
-    let record = b"\x08\x01\x1a\x04\x08\x01\x10\x02\x1a\x04\x08\x02\x10\x09";
-    assert_eq!(rewrite(PROTO2, &columns, record), record[..8]);
 }
 
 #[test]
@@ -207,10 +329,7 @@ fn malformed_messages_are_reported_or_skipped() {
     }
     let text = [("text", DataType::Utf8)];
     assert!(read(PROTO2, &text, b"").contains("required field 'id' is missing"));
-    assert_eq!(
-        read(PROTO2, &text, b"\x08\x01\x22\x01\xff"),
-        "{\"text\":\"\u{fffd}\"}"
-    );
+    assert!(read(PROTO2, &text, b"\x08\x01\x22\x01\xff").contains("not valid UTF-8"));
 
     let lenient = [
         ("protobuf.schema", PROTO3),

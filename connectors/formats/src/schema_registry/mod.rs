@@ -269,26 +269,35 @@ impl Registry {
         Ok(())
     }
 
-    /// The registry would accept moved fields as renamed ones.
+    /// The registry would accept moved fields as renamed ones, and the number of a removed field for a new one.
     async fn check_field_numbers(&self, client: &ConfluentClient, derived: &str) -> Result<()> {
-        let Some(id) = client.latest_id().await? else {
+        let Some(derived) = registered::compile(derived, &[])?.messages().next() else {
             return Ok(());
         };
-        self.fetch(id).await?;
-        let Fetched::Protobuf(latest) = self.cached(id)? else {
-            return Ok(());
-        };
-        let messages = registered::compile(derived, &[])?
-            .messages()
-            .next()
-            .zip(latest.messages().next());
-        match messages.and_then(|(new, old)| renumbered_field(&new, &old)) {
-            None => Ok(()),
-            Some(name) => Err(Error::Config(format!(
-                "column '{name}' has another position than its field in the subject's latest schema, so its Protobuf field number would change; \
-                 keep the earlier columns in their places, or set the format's option 'schema' or 'use.latest.version'"
-            ))),
+        let mut renumbered = None;
+        for id in client.subject_ids().await? {
+            self.fetch(id).await?;
+            let Fetched::Protobuf(file) = self.cached(id)? else {
+                continue;
+            };
+            let Some(earlier) = file.messages().next() else {
+                continue;
+            };
+            // Only the versions after its own can conflict with a sink that is restarted.
+            if earlier.descriptor_proto() == derived.descriptor_proto() {
+                renumbered = None;
+            }
+            renumbered = renumbered_field(&derived, &earlier)
+                .map(|name| (name, id))
+                .or(renumbered);
         }
+        renumbered.map_or(Ok(()), |(name, id)| {
+            Err(Error::Config(format!(
+                "column '{name}' has another position than its field, or that of another field, in schema {id} of the subject, so a Protobuf \
+                 field number would change its meaning; keep all earlier columns in their places, also unused ones, or set the format's option \
+                 'schema' or 'use.latest.version'"
+            )))
+        })
     }
 
     /// Blocks until the encoder's schema has an ID. Must not be called on a slot thread.

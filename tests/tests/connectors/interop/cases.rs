@@ -13,7 +13,7 @@ pub(super) fn order_columns() -> String {
     let address = "ROW<city STRING, `lines` ARRAY<STRING>>";
     format!(
         "id BIGINT, gift BOOLEAN, i32 INT, u32 INT, s32 INT, f32 INT, sf32 INT, u64 BIGINT, s64 BIGINT, f64 BIGINT, sf64 BIGINT,
-         weight FLOAT, total DOUBLE, note STRING, token BYTES, status STRING, status_number INT, rating INT, address {address},
+         weight FLOAT, total DOUBLE, note STRING, token BYTES, status STRING, status_number INT, address {address},
          placed ROW<`seconds` BIGINT, nanos INT>, deltas ARRAY<BIGINT>, history ARRAY<STRING>, stops ARRAY<{address}>,
          counts MAP<STRING, INT>, contacts MAP<STRING, {address}>, parent ROW<id BIGINT, parent ROW<id BIGINT>>,
          invoice {address}, pickup {address}"
@@ -82,6 +82,13 @@ impl Case {
             &self.input,
             to,
         )
+    }
+
+    /// Default values set all members of a oneof, of which Flink writes only the last.
+    pub(super) fn can_be_copied(&self) -> bool {
+        !self
+            .options
+            .contains("'protobuf.read-default-values' = 'true'")
     }
 
     /// The case for records that a sink wrote, which name no table.

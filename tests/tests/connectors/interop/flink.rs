@@ -68,9 +68,12 @@ fn flink_and_weir_read_each_others_records() {
     let (mut first, mut second, mut third) = (Vec::new(), Vec::new(), Vec::new());
     for (case, [rows, by_weir, rows_of_weir, by_flink, rows_of_flink]) in cases.iter().zip(&outputs)
     {
+        second.push(case.read(&topics, Engine::Flink, &case.input, rows));
+        if !case.can_be_copied() {
+            continue;
+        }
         let written = case.without_filter();
         first.push(case.copy(&topics, Engine::Weir, by_weir));
-        second.push(case.read(&topics, Engine::Flink, &case.input, rows));
         second.push(written.read(&topics, Engine::Flink, by_weir, rows_of_weir));
         second.push(case.copy(&topics, Engine::Flink, by_flink));
         third.push(written.read(&topics, Engine::Weir, by_flink, rows_of_flink));
@@ -88,6 +91,9 @@ fn flink_and_weir_read_each_others_records() {
             std::fs::write(sample_path(&flink_rows_file(case)), lines).unwrap();
         }
         assert_eq!(rows, sample(&flink_rows_file(case)), "{}", case.name);
+        if !case.can_be_copied() {
+            continue;
+        }
         let copied = topics.json_values(rows_of_weir);
         assert_eq!(copied.len(), rows.len(), "{}", case.name);
         assert_eq!(copied, topics.json_values(rows_of_flink), "{}", case.name);

@@ -188,6 +188,20 @@ fn a_derived_protobuf_schema_keeps_nulls_and_field_numbers() {
 }
 
 #[test]
+fn the_number_of_a_removed_field_is_not_used_again() {
+    let site = Site::start();
+    let topic = site.topics.create("prices", &[]);
+    let insert = |columns, row| {
+        let table = site.table(&topic, columns, "protobuf-confluent", "");
+        sql(&format!("{table} INSERT INTO `{topic}` VALUES ({row});"))
+    };
+    insert("id INT, price INT", "1, 20").fine();
+    insert("id INT", "2").fine();
+    insert("id INT, age INT", "3, 40").refuses(&["column 'age'", "field number"]);
+    insert("id INT, price INT, age INT", "3, 20, 40").fine();
+}
+
+#[test]
 fn json_follows_references_and_evolution_and_passes_validation() {
     const FORMAT: &str = "json-confluent";
     const COLUMNS: &str = "id BIGINT, customer ROW<name STRING>, price DOUBLE";

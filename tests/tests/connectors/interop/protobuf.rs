@@ -15,12 +15,17 @@ fn a_compiled_plan_copies_messages_without_the_descriptor_file() {
     peer.run(&["descriptor-set", &protos, "order.proto", &set], "");
     let google = ["protobuf", &protos, "order.proto", "shop.Order"];
     let mut orders = sample("order.jsonl");
+    (orders[0]["u32"], orders[0]["u64"]) = (json!(u32::MAX), json!(u64::MAX.to_string()));
     let input = topics.create("in", &peer.encode(&google, &orders));
     let output = topics.create("out", &[]);
     let options = format!(
         "'value.format' = 'protobuf', 'value.protobuf.message-class-name' = 'shop.Order', 'value.protobuf.descriptor-set-file' = '{set}'"
     );
-    let columns = order_columns().replace("ROW<`seconds` BIGINT, nanos INT>", "TIMESTAMP_LTZ(9)");
+    // Flink reads these as other values, or not at all.
+    let columns = (order_columns() + ", rating INT")
+        .replace("ROW<`seconds` BIGINT, nanos INT>", "TIMESTAMP_LTZ(9)")
+        .replace("u32 INT", "u32 BIGINT")
+        .replace("u64 BIGINT", "u64 DECIMAL(20, 0)");
     let tables =
         topics.table(&input, &columns, &options) + &topics.table(&output, &columns, &options);
     let seconds = topics.table(&input, "placed TIMESTAMP(1)", &options);
@@ -42,13 +47,11 @@ fn a_compiled_plan_copies_messages_without_the_descriptor_file() {
     sql(&format!("EXECUTE PLAN '{plan}';")).fine();
 
     orders[0].as_object_mut().unwrap().remove("not_in_table");
-    // As in Flink, an unset proto3 scalar is read as its default, which is then set.
-    orders[1]["rating"] = json!(0);
     assert_eq!(peer.decode(&google, &topics.values(&output)), orders);
 }
 
 #[test]
-fn nulls_and_oneofs_are_written_as_in_flink() {
+fn a_null_string_is_written_as_its_literal() {
     let (topics, protos) = (Topics::new(), sample_path("proto"));
     let options = format!(
         "'format' = 'protobuf', 'protobuf.message-class-name' = 'legacy.Event', 'protobuf.proto-file' = '{protos}/legacy_event.proto',
@@ -56,8 +59,8 @@ fn nulls_and_oneofs_are_written_as_in_flink() {
     );
     let topic = topics.create("out", &[]);
     sql(&format!(
-        "{} INSERT INTO `{topic}` (id, level, plain, labels, text, number)
-         VALUES (0, 'UNDEFINED', ARRAY[1, CAST(NULL AS INT)], MAP['k', CAST(NULL AS STRING)], 'overridden', 5);",
+        "{} INSERT INTO `{topic}` (id, level, plain, labels, number)
+         VALUES (0, 'LOW', ARRAY[1, 0], MAP['k', CAST(NULL AS STRING)], 5);",
         topics.table(&topic, EVENT, &options)
     ))
     .fine();
