@@ -3,29 +3,27 @@
 use std::fs::File;
 use std::sync::Arc;
 
+use arrow::array::RecordBatch;
+use arrow::compute::{CastOptions, cast_with_options};
 use arrow::datatypes::{DataType, FieldRef, Fields, Schema, SchemaRef, TimeUnit};
 use parquet::arrow::arrow_reader::{ArrowReaderMetadata, ArrowReaderOptions};
 use parquet::basic::Type as PhysicalType;
 use parquet::column::reader::ColumnReader;
 use parquet::data_type::Int96;
-use parquet::errors::{ParquetError, Result};
+use parquet::errors::Result;
 use parquet::file::reader::{FileReader, SerializedFileReader};
 use parquet::schema::types::SchemaDescriptor;
 use weir_common::limits::BATCH_ROWS;
 
-use crate::conform::find;
+use crate::conform::{Misfit, find};
 use crate::parse::out_of_range;
 
 /// The metadata with which each 96-bit timestamp is read in the unit of its column.
-///
-/// # Errors
-/// If a value that must be read as nanoseconds is out of their range.
 pub(super) fn in_column_units(
-    file: &File,
     metadata: ArrowReaderMetadata,
     read: &SchemaRef,
-) -> std::result::Result<ArrowReaderMetadata, String> {
-    in_units(file, metadata, read, TimeUnit::Second)
+) -> Result<ArrowReaderMetadata> {
+    Ok(in_units(metadata, read, |unit| unit)?.0)
 }
 
 /// Like [`in_column_units`], but keeps finer digits as far as the range of the values allows, so that their loss can be noticed.
@@ -33,45 +31,72 @@ pub(super) fn in_finest_units(
     file: &File,
     metadata: ArrowReaderMetadata,
     read: &SchemaRef,
-) -> std::result::Result<ArrowReaderMetadata, String> {
-    in_units(file, metadata.clone(), read, TimeUnit::Nanosecond)
-        .or_else(|_| in_units(file, metadata, read, TimeUnit::Microsecond))
+) -> Result<ArrowReaderMetadata> {
+    let (finest, leaves) = in_units(metadata.clone(), read, |_| TimeUnit::Nanosecond)?;
+    if fit_nanoseconds(file, leaves.iter().map(|(leaf, _)| *leaf))? {
+        return Ok(finest);
+    }
+    Ok(in_units(metadata, read, |unit| unit.max(TimeUnit::Microsecond))?.0)
 }
 
-fn in_units(
+/// If a value that must be read as nanoseconds is out of their range: the metadata that reads it right, for [`check_range`].
+pub(super) fn without_overflow(
     file: &File,
     metadata: ArrowReaderMetadata,
     read: &SchemaRef,
-    coarsest: TimeUnit,
-) -> std::result::Result<ArrowReaderMetadata, String> {
-    let text = |error: ParquetError| error.to_string();
+) -> Result<Option<ArrowReaderMetadata>> {
+    let (coarse, leaves) = in_units(metadata, read, |_| TimeUnit::Microsecond)?;
+    let in_nanoseconds = leaves
+        .iter()
+        .filter(|(_, unit)| *unit == TimeUnit::Nanosecond);
+    Ok((!fit_nanoseconds(file, in_nanoseconds.map(|(leaf, _)| *leaf))?).then_some(coarse))
+}
+
+/// Refuses rows that were read [`without_overflow`] if they have wrapped around in `stored`.
+pub(super) fn check_range(rows: &RecordBatch, stored: &Schema) -> std::result::Result<(), Misfit> {
+    let options = CastOptions {
+        safe: false,
+        ..Default::default()
+    };
+    for (column, field) in rows.columns().iter().zip(stored.fields()) {
+        cast_with_options(column, field.data_type(), &options).map_err(|_| {
+            Misfit::new(out_of_range("TIMESTAMP(9)", TimeUnit::Nanosecond)).in_field(field.name())
+        })?;
+    }
+    Ok(())
+}
+
+/// `unit` is given that of a timestamp's column. Also returns [`Leaves::read`].
+fn in_units(
+    metadata: ArrowReaderMetadata,
+    read: &SchemaRef,
+    unit: fn(TimeUnit) -> TimeUnit,
+) -> Result<(ArrowReaderMetadata, Vec<(usize, TimeUnit)>)> {
     let mut leaves = Leaves {
         schema: metadata.parquet_schema(),
-        coarsest,
+        unit,
         next: 0,
-        in_nanoseconds: Vec::new(),
+        read: Vec::new(),
     };
     let fields = leaves.fields(metadata.schema().fields(), Some(read.fields()));
-    for leaf in leaves.in_nanoseconds {
-        if !fits_nanoseconds(file, leaf).map_err(text)? {
-            let path = leaves.schema.column(leaf).path().string();
-            let reason = out_of_range("TIMESTAMP(9)", TimeUnit::Nanosecond);
-            return Err(format!("field '{path}': {reason}"));
-        }
-    }
+    let read = leaves.read;
     if fields == *metadata.schema().fields() {
-        return Ok(metadata);
+        return Ok((metadata, read));
     }
     let options = ArrowReaderOptions::new().with_schema(Arc::new(Schema::new(fields)));
-    ArrowReaderMetadata::try_new(Arc::clone(metadata.metadata()), options).map_err(text)
+    Ok((
+        ArrowReaderMetadata::try_new(Arc::clone(metadata.metadata()), options)?,
+        read,
+    ))
 }
 
 /// Walks a file's Arrow schema, whose scalar fields are in the order of the Parquet columns.
 struct Leaves<'a> {
     schema: &'a SchemaDescriptor,
-    coarsest: TimeUnit,
+    unit: fn(TimeUnit) -> TimeUnit,
     next: usize,
-    in_nanoseconds: Vec<usize>,
+    /// The 96-bit timestamps that are read, with the units of their columns.
+    read: Vec<(usize, TimeUnit)>,
 }
 
 impl Leaves<'_> {
@@ -127,19 +152,21 @@ impl Leaves<'_> {
         self.next += 1;
         let column = self.schema.columns().get(leaf);
         let is_int96 = column.is_some_and(|it| it.physical_type() == PhysicalType::INT96);
-        let of = match wanted.filter(|_| is_int96) {
+        let unit = match wanted.filter(|_| is_int96) {
             None => return written.clone(),
-            Some(DataType::Timestamp(unit, _)) => {
-                DataType::Timestamp(self.coarsest.max(*unit), None)
-            }
-            Some(DataType::Date32) => DataType::Timestamp(TimeUnit::Microsecond, None),
-            Some(_) => written.clone(),
+            Some(DataType::Timestamp(unit, _)) => *unit,
+            Some(DataType::Date32) => TimeUnit::Microsecond,
+            Some(_) => TimeUnit::Nanosecond,
         };
-        if matches!(of, DataType::Timestamp(TimeUnit::Nanosecond, _)) {
-            self.in_nanoseconds.push(leaf);
-        }
-        of
+        self.read.push((leaf, unit));
+        DataType::Timestamp((self.unit)(unit), None)
     }
+}
+
+fn fit_nanoseconds(file: &File, leaves: impl Iterator<Item = usize>) -> Result<bool> {
+    let mut fit = leaves.map(|leaf| fits_nanoseconds(file, leaf));
+    fit.find(|fits| !matches!(fits, Ok(true)))
+        .unwrap_or(Ok(true))
 }
 
 fn fits_nanoseconds(file: &File, leaf: usize) -> Result<bool> {

@@ -45,6 +45,8 @@ pub(super) struct Selection {
 pub(super) struct Reader {
     selection: Selection,
     batches: ParquetRecordBatchReader,
+    /// The same rows, if some timestamps wrap around in `batches`; see [`int96::without_overflow`].
+    coarse: Option<ParquetRecordBatchReader>,
     offset: usize,
     /// Set once `batches` has strings as bytes: the schema that it had before.
     with_strings: Option<SchemaRef>,
@@ -62,9 +64,9 @@ pub(super) fn with_units(
     rules: Rules,
 ) -> Result<ArrowReaderMetadata, String> {
     if rules.is_lossless {
-        int96::in_finest_units(file, metadata, read)
+        int96::in_finest_units(file, metadata, read).map_err(text)
     } else {
-        int96::in_column_units(file, metadata, read)
+        int96::in_column_units(metadata, read).map_err(text)
     }
 }
 
@@ -83,12 +85,24 @@ impl Selection {
             .build()
             .map_err(text)
     }
+
+    fn coarse_batches(
+        &self,
+        metadata: ArrowReaderMetadata,
+        offset: usize,
+    ) -> Result<Option<ParquetRecordBatchReader>, String> {
+        let coarse = int96::without_overflow(&self.file, metadata, &self.read).map_err(text)?;
+        coarse
+            .map(|coarse| self.batches(coarse, offset))
+            .transpose()
+    }
 }
 
 impl Reader {
     pub fn new(selection: Selection, offset: usize) -> Result<Self, String> {
         Ok(Self {
             batches: selection.batches(selection.metadata.clone(), offset)?,
+            coarse: selection.coarse_batches(selection.metadata.clone(), offset)?,
             selection,
             offset,
             with_strings: None,
@@ -108,15 +122,16 @@ impl Reader {
             return Ok(None);
         };
         self.offset += stored.num_rows();
+        let coarse = self.coarse.as_mut().and_then(Iterator::next);
+        let coarse = coarse.transpose().map_err(text)?;
         let convert = |range: Range<usize>| {
-            if range.len() == stored.num_rows() {
-                return self.convert(stored.clone());
+            if let Some(coarse) = &coarse {
+                int96::check_range(&rows_in(coarse, range.clone())?, stored.schema_ref())?;
             }
-            // A slice of a list would still have the values of the other rows.
-            let rows = UInt32Array::from_iter_values(range.map(|row| row as u32));
-            self.convert(take_record_batch(&stored, &rows)?)
+            self.convert(rows_in(&stored, range)?)
         };
-        let record = |row| Record::Row(&stored, row).whole().unwrap_or_default().into();
+        let shown = coarse.as_ref().unwrap_or(&stored);
+        let record = |row| Record::Row(shown, row).whole().unwrap_or_default().into();
         FileRows::isolate(stored.num_rows(), convert, record).map(Some)
     }
 
@@ -137,11 +152,23 @@ impl Reader {
         let selection = &self.selection;
         let metadata = without_strings(&selection.metadata).map_err(text)?;
         let metadata = with_units(&selection.file, metadata, &selection.read, selection.rules)?;
-        self.batches = selection.batches(metadata, self.offset)?;
+        self.batches = selection.batches(metadata.clone(), self.offset)?;
+        self.coarse = selection.coarse_batches(metadata, self.offset)?;
         let schema = selection.metadata.schema().project(&selection.roots);
         self.with_strings = Some(Arc::new(schema.map_err(text)?));
         Ok(())
     }
+}
+
+fn rows_in(rows: &RecordBatch, range: Range<usize>) -> Result<RecordBatch, ArrowError> {
+    if range.len() == rows.num_rows() {
+        return Ok(rows.clone());
+    }
+    // A slice of a list would still have the values of the other rows.
+    take_record_batch(
+        rows,
+        &UInt32Array::from_iter_values(range.map(|row| row as u32)),
+    )
 }
 
 fn with_strings(rows: &RecordBatch, schema: &SchemaRef) -> Result<RecordBatch, String> {
