@@ -8,6 +8,7 @@ mod decode;
 mod dialect;
 mod encode;
 mod filter;
+mod hint;
 mod metadata;
 mod old_rows;
 mod sides;
@@ -100,13 +101,21 @@ impl CdcOptions {
             true => Some(ChangedColumns::new(self.dialect, &self.json)?),
             false => None,
         };
-        Ok(Box::new(ChangeDecoder {
+        let events = Box::new(ChangeDecoder {
             dialect: self.dialect,
             schema: Arc::clone(read),
             filter: filter.transpose()?,
             events,
             changed,
             ignore_errors: self.json.ignore_parse_errors,
+        });
+        if !self.dialect.has_schema_include {
+            return Ok(events);
+        }
+        Ok(Box::new(hint::LayoutHints {
+            events,
+            prefix: self.json.prefix.clone(),
+            schema_include: self.schema_include,
         }))
     }
 

@@ -279,3 +279,27 @@ fn the_connect_schema_is_metadata_next_to_the_payload() {
     let decoded = decoder.decode(&[event.as_bytes()]).unwrap();
     assert_eq!(rows(decoded), [r#"+I {"v":1} t"#]);
 }
+
+#[test]
+fn an_event_of_another_layout_names_the_way_to_read_it() {
+    let wrapped = format!(r#"{{"schema":{{}},"payload":{}}}"#, EVENTS[0]);
+    let mongo = r#"{"after":"{\"a\": 1}","op":"c"}"#;
+    for (included, record, advice) in [
+        (
+            "false",
+            wrapped.as_str(),
+            "set 'debezium-json.schema-include' = 'true'",
+        ),
+        (
+            "true",
+            EVENTS[0],
+            "set 'debezium-json.schema-include' = 'false'",
+        ),
+        ("false", mongo, "use the format 'json'"),
+    ] {
+        let error = decode(&[("debezium-json.schema-include", included)], &[record])
+            .err()
+            .unwrap();
+        assert!(error.reason.contains(advice), "{}", error.reason);
+    }
+}
