@@ -26,7 +26,7 @@ impl Portions {
             return Ok(Self::Rows);
         }
         Ok(Self::Lines {
-            encoder: format.encoder(schema)?,
+            encoder: format.delimited_encoder(schema, b"\n")?,
             records: EncodedRecords::default(),
         })
     }

@@ -83,15 +83,16 @@ impl Charset {
         is_valid
     }
 
-    /// Appends the bytes of a text. As in Java, a character that the set lacks becomes `?`.
-    pub(crate) fn encode(self, text: &str, out: &mut Vec<u8>) {
+    /// Appends the bytes of a text. Returns whether the set has all its characters.
+    #[must_use]
+    pub(crate) fn encode(self, text: &str, out: &mut Vec<u8>) -> bool {
         match self {
-            Self::Utf8 => out.extend_from_slice(text.as_bytes()),
-            Self::Ascii | Self::Latin1 => out.extend(text.chars().map(|character| {
-                let byte = u8::try_from(character).ok();
-                byte.filter(|byte| byte.is_ascii() || self == Self::Latin1)
-                    .unwrap_or(b'?')
-            })),
+            Self::Ascii if !text.is_ascii() => return false,
+            Self::Utf8 | Self::Ascii => out.extend_from_slice(text.as_bytes()),
+            Self::Latin1 => {
+                let mut bytes = text.chars().map(u8::try_from);
+                return bytes.all(|byte| byte.map(|byte| out.push(byte)).is_ok());
+            }
             Self::Utf16(order) => {
                 let is_marked = order == Order::Marked && !text.is_empty();
                 let mark = is_marked.then_some(BYTE_ORDER_MARK as u16);
@@ -102,8 +103,9 @@ impl Charset {
                 let units = text.chars().map(u32::from);
                 out.extend(units.flat_map(|unit| ordered(unit.to_be_bytes(), order)));
             }
-            Self::Other(encoding) => encode_with(encoding, text, out),
+            Self::Other(encoding) => return encode_with(encoding, text, out),
         }
+        true
     }
 
     /// UTF-16 or UTF-32, if a record starts with their byte order mark or with two ASCII characters in them.
@@ -181,7 +183,7 @@ fn decode_with(encoding: &'static Encoding, bytes: &[u8], out: &mut String) -> b
     !has_replaced
 }
 
-fn encode_with(encoding: &'static Encoding, mut text: &str, out: &mut Vec<u8>) {
+fn encode_with(encoding: &'static Encoding, mut text: &str, out: &mut Vec<u8>) -> bool {
     let mut encoder = encoding.new_encoder();
     let mut buffer = [0; 256];
     loop {
@@ -190,9 +192,9 @@ fn encode_with(encoding: &'static Encoding, mut text: &str, out: &mut Vec<u8>) {
         out.extend_from_slice(&buffer[..written]);
         text = &text[read..];
         match result {
-            EncoderResult::InputEmpty => return,
+            EncoderResult::InputEmpty => return true,
             EncoderResult::OutputFull => {}
-            EncoderResult::Unmappable(_) => out.push(b'?'),
+            EncoderResult::Unmappable(_) => return false,
         }
     }
 }
@@ -201,23 +203,23 @@ fn encode_with(encoding: &'static Encoding, mut text: &str, out: &mut Vec<u8>) {
 mod tests {
     use super::*;
 
-    /// The expected values are those of Java's `String.getBytes` and `new String`.
+    /// The expected values are those of Java's `String.getBytes` and `new String`. Java writes `?` for `None`.
     #[test]
     fn character_sets_behave_as_in_java() {
-        let cases: [(&str, &[u8], &str); 6] = [
-            ("UTF-16", b"\xfe\xff\0a\x20\xac", "\u{8081}A"),
-            ("UTF-32", b"\0\0\0a\0\0\x20\xac", "\u{fffd}"),
-            ("ISO-8859-1", b"a?", "\u{80}\u{81}\0A"),
-            ("ISO8859_1", b"a?", "\u{80}\u{81}\0A"),
-            ("US-ASCII", b"a?", "\u{fffd}\u{fffd}\0A"),
-            ("UTF8", "a€".as_bytes(), "\u{fffd}\u{fffd}\0A"),
+        let cases: [(&str, Option<&[u8]>, &str); 6] = [
+            ("UTF-16", Some(b"\xfe\xff\0a\x20\xac"), "\u{8081}A"),
+            ("UTF-32", Some(b"\0\0\0a\0\0\x20\xac"), "\u{fffd}"),
+            ("ISO-8859-1", None, "\u{80}\u{81}\0A"),
+            ("ISO8859_1", None, "\u{80}\u{81}\0A"),
+            ("US-ASCII", None, "\u{fffd}\u{fffd}\0A"),
+            ("UTF8", Some("a€".as_bytes()), "\u{fffd}\u{fffd}\0A"),
         ];
         for (name, encoded, decoded) in cases {
             let charset = Charset::named(name).unwrap();
             let (mut bytes, mut text) = (Vec::new(), String::new());
-            charset.encode("a€", &mut bytes);
+            let bytes = charset.encode("a€", &mut bytes).then_some(&bytes[..]);
             charset.decode(b"\x80\x81\0A", &mut text);
-            assert_eq!((&bytes[..], &text[..]), (encoded, decoded), "{name}");
+            assert_eq!((bytes, &text[..]), (encoded, decoded), "{name}");
         }
         assert_eq!(Charset::named("EBCDIC-7"), None);
     }
@@ -226,10 +228,11 @@ mod tests {
     fn long_texts_survive_multibyte_character_sets() {
         let charset = Charset::named("Shift_JIS").unwrap();
         let (mut bytes, mut text) = (Vec::new(), String::new());
-        charset.encode(&"日本€".repeat(200), &mut bytes);
-        assert_eq!(bytes, b"\x93\xfa\x96\x7b?".repeat(200));
+        assert!(!charset.encode("日本€", &mut Vec::new()));
+        assert!(charset.encode(&"日本".repeat(200), &mut bytes));
+        assert_eq!(bytes, b"\x93\xfa\x96\x7b".repeat(200));
         assert!(charset.decode(&bytes, &mut text));
-        assert_eq!(text, "日本?".repeat(200));
+        assert_eq!(text, "日本".repeat(200));
     }
 
     #[test]
@@ -237,7 +240,7 @@ mod tests {
         for name in ["UTF-8", "UTF-16LE", "UTF-16BE", "UTF-32LE", "UTF-32BE"] {
             for text in ["1,ü😀", "\u{feff}1,ü😀"] {
                 let mut record = Vec::new();
-                Charset::named(name).unwrap().encode(text, &mut record);
+                assert!(Charset::named(name).unwrap().encode(text, &mut record));
                 assert_eq!(unicode_text(&record, &mut String::new()), Ok("1,ü😀"));
             }
         }

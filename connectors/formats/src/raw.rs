@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use arrow::datatypes::{Field, SchemaRef};
+use memchr::memmem;
 use weir_connectors_api::OptionReader;
 use weir_dataflow::{Batch, Error, Result};
 
@@ -15,7 +16,10 @@ use super::{DecodeError, Decoded, Decoder, EncodedRecords, Encoder};
 /// The options `raw.*`.
 #[derive(Debug, Clone)]
 pub(crate) struct RawOptions {
-    pub(crate) charset: Charset,
+    /// What the keys start with, such as `value.raw.`.
+    prefix: String,
+    charset: Charset,
+    charset_name: String,
     little_endian: bool,
 }
 
@@ -33,7 +37,9 @@ impl RawOptions {
         let key = format!("{prefix}endianness");
         let endianness = options.choice(&key, &["big-endian", "little-endian"])?;
         Ok(Self {
+            prefix: prefix.to_owned(),
             charset,
+            charset_name: name.to_owned(),
             little_endian: endianness == Some("little-endian"),
         })
     }
@@ -101,7 +107,7 @@ fn append(
     match &mut column.values {
         Values::Text(texts) => {
             text.clear();
-            options.charset.decode(record, text);
+            options.charset.decode(record, text).then_some(())?;
             texts.push(text.as_bytes());
         }
         Values::Binary(bytes) => bytes.push(record),
@@ -125,13 +131,20 @@ impl Decoder for RawDecoder {
             for (index, record) in records.iter().enumerate() {
                 if append(column, record, &self.options, &mut text).is_none() {
                     column.truncate(0);
-                    return Err(DecodeError {
-                        record: index,
-                        reason: format!(
+                    let reason = match column.values {
+                        Values::Text(_) => format!(
+                            "the text is not valid {}; set '{}charset' to the charset of the records, or declare the column as BYTES",
+                            self.options.charset_name, self.options.prefix
+                        ),
+                        _ => format!(
                             "{} bytes are not a valid value of type {}",
                             record.len(),
                             column.type_name()
                         ),
+                    };
+                    return Err(DecodeError {
+                        record: index,
+                        reason,
                     });
                 }
             }
@@ -146,21 +159,48 @@ impl Decoder for RawDecoder {
 
 /// Writes the only column.
 pub(crate) struct RawEncoder {
-    charset: Charset,
-    little_endian: bool,
+    column: String,
+    options: RawOptions,
+    /// What the destination puts after each record. May be empty.
+    delimiter: Vec<u8>,
 }
 
 impl RawEncoder {
-    pub(crate) fn new(schema: &SchemaRef, options: &RawOptions) -> Result<Self> {
-        only_column(schema)?;
+    pub(crate) fn new(schema: &SchemaRef, options: &RawOptions, delimiter: &[u8]) -> Result<Self> {
         Ok(Self {
-            charset: options.charset,
-            little_endian: options.little_endian,
+            column: only_column(schema)?.name().clone(),
+            options: options.clone(),
+            delimiter: delimiter.to_vec(),
         })
     }
 
+    fn text(&self, out: &mut Vec<u8>, text: &str) -> Result<()> {
+        if self.options.charset.encode(text, out) {
+            return Ok(());
+        }
+        Err(Error::Data(format!(
+            "format 'raw': column '{}' has a character that {} lacks; set '{}charset' = 'UTF-8'",
+            self.column, self.options.charset_name, self.options.prefix
+        )))
+    }
+
+    /// Readers of lines take a carriage return before the line feed for a part of it.
+    fn check_undivided(&self, record: &[u8]) -> Result<()> {
+        let is_divided = !self.delimiter.is_empty()
+            && (memmem::find(record, &self.delimiter).is_some()
+                || (self.delimiter == b"\n" && record.ends_with(b"\r")));
+        if !is_divided {
+            return Ok(());
+        }
+        Err(Error::Data(format!(
+            "format 'raw': a value of column '{}' contains a line break or the delimiter of records, so it would not be read as one row; \
+             replace that character, or use a format such as 'json'",
+            self.column
+        )))
+    }
+
     fn number<const N: usize>(&self, out: &mut Vec<u8>, mut bytes: [u8; N]) {
-        if self.little_endian {
+        if self.options.little_endian {
             bytes.reverse();
         }
         out.extend_from_slice(&bytes);
@@ -174,10 +214,10 @@ impl Encoder for RawEncoder {
             return Ok(());
         };
         for row in 0..batch.num_rows() {
-            let bytes = &mut out.bytes;
+            let (start, bytes) = (out.bytes.len(), &mut out.bytes);
             match &column.cells {
                 _ if column.is_null(row) => {}
-                Cells::Text(values) => self.charset.encode(values.value(row), bytes),
+                Cells::Text(values) => self.text(bytes, values.value(row))?,
                 Cells::Binary(values) => bytes.extend_from_slice(values.value(row)),
                 Cells::Exact(Exact::Boolean(values)) => bytes.push(u8::from(values.value(row))),
                 Cells::Exact(Exact::Int8(values)) => {
@@ -196,8 +236,67 @@ impl Encoder for RawEncoder {
                 Cells::Float64(values) => self.number(bytes, values.value(row).to_be_bytes()),
                 _ => return Err(Error::Internal("format 'raw': unexpected type".to_owned())),
             }
+            self.check_undivided(&out.bytes[start..])?;
             out.ends.push(out.bytes.len());
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use arrow::array::{RecordBatch, StringArray};
+    use weir_connectors_api::testing::options;
+
+    use super::*;
+
+    fn rows(text: &str) -> RecordBatch {
+        RecordBatch::try_from_iter([("s", Arc::new(StringArray::from(vec![text])) as _)]).unwrap()
+    }
+
+    fn with_charset(name: &str) -> RawOptions {
+        let given = options(&[("raw.charset", name)]);
+        RawOptions::read(&OptionReader::new("test", &given), "raw.").unwrap()
+    }
+
+    #[test]
+    fn invalid_text_is_an_error_of_its_record() {
+        let schema = rows("").schema();
+        let mut decoder =
+            RawDecoder::new(Arc::clone(&schema), &schema, &with_charset("UTF-8")).unwrap();
+        let error = decoder.decode(&[b"ok", b"M\xfcller"]).err().unwrap();
+        assert!(
+            error.record == 1 && error.reason.contains("'raw.charset'"),
+            "{error:?}"
+        );
+        assert_eq!(
+            decoder.decode(&["\u{fffd}".as_bytes()]).unwrap().columns,
+            rows("\u{fffd}")
+        );
+    }
+
+    #[test]
+    fn a_value_is_written_whole_or_refused() {
+        let write = |text: &str, delimiter: &[u8]| {
+            let mut encoder =
+                RawEncoder::new(&rows(text).schema(), &with_charset("ISO-8859-1"), delimiter)?;
+            let mut out = EncodedRecords::default();
+            encoder
+                .encode(&Batch::inserts(rows(text)), &mut out)
+                .map(|()| out.bytes)
+        };
+        assert_eq!(write("ü\nb", b"").unwrap(), b"\xfc\nb");
+        for (text, delimiter, reason) in [
+            ("a\nb", "\n", "line break"),
+            ("a\r", "\n", "line break"),
+            ("a||b", "||", "delimiter"),
+            ("€", "", "ISO-8859-1 lacks"),
+        ] {
+            let error = write(text, delimiter.as_bytes()).unwrap_err();
+            assert!(
+                matches!(&error, Error::Data(message) if message.contains(reason)),
+                "{error}"
+            );
+        }
     }
 }

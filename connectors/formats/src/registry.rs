@@ -280,6 +280,18 @@ impl Format {
     /// # Errors
     /// For types that the format has no text for.
     pub fn encoder(&self, schema: &SchemaRef) -> Result<Box<dyn Encoder>> {
+        self.delimited_encoder(schema, b"")
+    }
+
+    /// For a destination that joins the records with `delimiter`. A row fails if its record could not be told from two.
+    ///
+    /// # Errors
+    /// As [`Self::encoder`].
+    pub fn delimited_encoder(
+        &self,
+        schema: &SchemaRef,
+        delimiter: &[u8],
+    ) -> Result<Box<dyn Encoder>> {
         Ok(match &self.kind {
             Kind::Avro(options) => options.encoder(schema)?,
             Kind::AvroConfluent(options) => options.encoder(schema)?,
@@ -291,7 +303,7 @@ impl Format {
             Kind::CdcJson(options) => options.encoder(schema)?,
             Kind::Protobuf(options) => options.encoder(schema)?,
             Kind::Parquet(_) => return Err(for_files_only("parquet")),
-            Kind::Raw(options) => Box::new(RawEncoder::new(schema, options)?),
+            Kind::Raw(options) => Box::new(RawEncoder::new(schema, options, delimiter)?),
         })
     }
 }

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use weir_tests::dead_letters::Letters;
 use weir_tests::process::weir;
 use weir_tests::said::{Said, said};
 
@@ -68,6 +69,49 @@ fn int96_timestamps_keep_their_years() {
     for column in ["t TIMESTAMP(9)", "r ROW<far ARRAY<TIMESTAMP(9)>>"] {
         select("int96.parquet", column, "*").refuses(&["1677-09-21 to 2262-04-11"]);
     }
+}
+
+#[test]
+fn a_row_that_cannot_be_read_or_written_is_a_dead_letter() {
+    let sample = Path::new(env!("CARGO_MANIFEST_DIR")).join("samples/formats/int96.parquet");
+    let directory = tempfile::tempdir().unwrap();
+    let [lines, arrays] = ["t.raw", "t.csv"].map(|name| directory.path().join(name));
+    let texts = "INSERT INTO t VALUES ('a'), ('b' || CHR(10) || 'c')";
+    let elements = "INSERT INTO t VALUES (ARRAY['a;b', 'c']), (ARRAY['d', 'e'])";
+    let printed = "CREATE TABLE o (t TIMESTAMP(9)) WITH ('connector' = 'print'); INSERT INTO o SELECT t FROM t";
+    for (table, insert, expected) in [
+        (table(&lines, "s STRING", ""), texts, &["line break"][..]),
+        (
+            table(&arrays, "a ARRAY<STRING>", ""),
+            elements,
+            &["array-element-delimiter"],
+        ),
+        (
+            table(&sample, "t TIMESTAMP(9)", ""),
+            printed,
+            &["9999-12-31", "1600-01-01"],
+        ),
+    ] {
+        let letters = Letters::create();
+        run(
+            &format!("{table} {} {insert};", letters.statements()),
+            "UTC",
+        )
+        .fine();
+        let letters = letters.read();
+        assert_eq!(letters.len(), expected.len(), "{letters:?}");
+        assert!(
+            expected
+                .iter()
+                .all(|part| format!("{letters:?}").contains(part)),
+            "{letters:?}"
+        );
+    }
+    let written = run(
+        &format!("{} SELECT * FROM t;", table(&arrays, "a ARRAY<STRING>", "")),
+        "UTC",
+    );
+    assert_eq!(rows(&written), [r#"{"a":["d","e"]}"#]);
 }
 
 #[test]
@@ -139,25 +183,12 @@ fn raw_text_may_be_in_another_character_set() {
     let path = directory.path().join("log.raw");
     std::fs::write(&path, b"ok\nM\xfcller\n").unwrap();
     let latin1 = ", 'raw.charset' = 'ISO-8859-1'";
-    for (options, name) in [("", "M\u{fffd}ller"), (latin1, "Müller")] {
-        let said = run(
+    let read = |options| {
+        run(
             &format!("{} SELECT * FROM t;", table(&path, "s STRING", options)),
             "UTC",
-        );
-        assert_eq!(
-            rows(&said),
-            [r#"{"s":"ok"}"#, &format!(r#"{{"s":"{name}"}}"#)]
-        );
-    }
-    let path = directory.path().join("written.raw");
-    let insert = format!(
-        "{} INSERT INTO t VALUES ('Müller');",
-        table(&path, "s STRING", latin1)
-    );
-    run(&insert, "UTC").fine();
-    let files = std::fs::read_dir(&path)
-        .unwrap()
-        .map(|file| file.unwrap().path());
-    let written: Vec<Vec<u8>> = files.filter_map(|file| std::fs::read(file).ok()).collect();
-    assert_eq!(written, [b"M\xfcller\n"]);
+        )
+    };
+    assert_eq!(rows(&read(latin1)), [r#"{"s":"ok"}"#, r#"{"s":"Müller"}"#]);
+    read("").refuses(&["line 2", "not valid UTF-8", "'raw.charset'"]);
 }

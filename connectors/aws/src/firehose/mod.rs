@@ -92,7 +92,9 @@ pub(crate) fn open(
 ) -> Result<Box<dyn SinkWriter>> {
     let options = Options::read(reader)?;
     let records = Records {
-        encoder: options.format.encoder(&context.schema)?,
+        encoder: options
+            .format
+            .delimited_encoder(&context.schema, options.delimiter.as_bytes())?,
         encoded: EncodedRecords::default(),
         delimiter: options.delimiter.into_bytes(),
     };

@@ -1,7 +1,8 @@
 //! Columns to CSV.
 
 use arrow::datatypes::SchemaRef;
-use weir_dataflow::{Batch, Result};
+use memchr::{memchr2, memmem};
+use weir_dataflow::{Batch, Error, Result};
 
 use super::options::{CsvOptions, check_type};
 use crate::cells::{Cells, Column, entries};
@@ -13,11 +14,25 @@ const MAX_UNQUOTED: usize = 24;
 
 /// Writes one line a row, without its end; row kinds are not written.
 pub(crate) struct CsvEncoder {
+    schema: SchemaRef,
     options: CsvOptions,
     /// A text with a character below this one is quoted, as Jackson does: it need not be one that must be.
     min_safe: char,
+    /// Whether a number or Boolean can contain the delimiter.
+    divides_numbers: bool,
     scratch: Vec<u8>,
 }
+
+/// Why a value would be read back as another one.
+#[derive(Debug, Clone, Copy)]
+enum Ambiguity {
+    NullLiteral,
+    ElementDelimiter,
+    OnlyEmptyElement,
+    Unquoted,
+}
+
+type Written = std::result::Result<(), Ambiguity>;
 
 impl CsvEncoder {
     pub(crate) fn new(schema: &SchemaRef, options: CsvOptions) -> Result<Self> {
@@ -28,25 +43,99 @@ impl CsvEncoder {
         let quote = options.quote.map_or('\r', char::from);
         let highest = delimiter.max(quote).max('\r');
         Ok(Self {
+            schema: SchemaRef::clone(schema),
             options,
             min_safe: char::from_u32(highest as u32 + 1).unwrap_or(char::MAX),
+            divides_numbers: delimiter.is_ascii_alphanumeric()
+                || matches!(delimiter, '+' | '-' | '.'),
             scratch: Vec::new(),
         })
     }
 
-    fn write_cell(&mut self, out: &mut Vec<u8>, column: &Column<'_>, row: usize) {
-        if column.is_null(row) {
-            write_null(out, &self.options);
-            return;
-        }
-        let mut text = std::mem::take(&mut self.scratch);
+    /// `text` is a buffer.
+    fn write_cell(
+        &self,
+        out: &mut Vec<u8>,
+        (index, column): (usize, &Column<'_>),
+        row: usize,
+        text: &mut Vec<u8>,
+    ) -> Written {
         text.clear();
-        let is_text = write_scalar(&mut text, column, row, &self.options);
-        match (is_text, self.options.quote) {
-            (true, Some(quote)) if self.needs_quotes(&text) => self.write_quoted(out, &text, quote),
-            _ => out.extend_from_slice(&text),
+        write_value(text, column, row, &self.options)?;
+        let is_number = matches!(
+            column.cells,
+            Cells::Exact(_) | Cells::Float32(_) | Cells::Float64(_) | Cells::Decimal(..)
+        );
+        let is_plain = if column.is_null(row) {
+            !self.is_divided(text)
+        } else {
+            is_number && !(self.divides_numbers && self.is_divided(text))
+        };
+        match self.options.quote {
+            _ if is_plain => out.extend_from_slice(text),
+            Some(quote) if self.needs_quotes(text) => self.write_quoted(out, text, quote),
+            Some(_) => out.extend_from_slice(text),
+            None => self.write_unquoted(out, text, index == 0)?,
         }
-        self.scratch = text;
+        Ok(())
+    }
+
+    /// Whether a reader would end the field inside the text.
+    fn is_divided(&self, text: &[u8]) -> bool {
+        !text.is_empty()
+            && (memchr2(b'\n', b'\r', text).is_some()
+                || memmem::find(text, self.options.delimiter.as_bytes()).is_some())
+    }
+
+    fn is_comment(&self, text: &[u8]) -> bool {
+        self.options.allow_comments && text.starts_with(b"#")
+    }
+
+    fn write_unquoted(&self, out: &mut Vec<u8>, text: &[u8], is_first: bool) -> Written {
+        let is_comment = is_first && self.is_comment(text);
+        let Some(escape) = self.options.escape else {
+            out.extend_from_slice(text);
+            let is_ambiguous = is_comment || self.is_divided(text);
+            return if is_ambiguous {
+                Err(Ambiguity::Unquoted)
+            } else {
+                Ok(())
+            };
+        };
+        for (at, byte) in text.iter().enumerate() {
+            let is_special = *byte == escape
+                || (at == 0 && is_comment)
+                || text[at..].starts_with(self.options.delimiter.as_bytes());
+            match *byte {
+                b'\n' => out.extend([escape, b'n']),
+                b'\r' => out.extend([escape, b'r']),
+                byte if is_special => out.extend([escape, byte]),
+                byte => out.push(byte),
+            }
+        }
+        Ok(())
+    }
+
+    #[cold]
+    fn refusal(&self, column: usize, ambiguity: Ambiguity) -> Error {
+        let prefix = &self.options.prefix;
+        let reason = match ambiguity {
+            Ambiguity::NullLiteral => format!(
+                "equals '{prefix}null-literal' and would be read as NULL; choose another literal, or write NULL with NULLIF"
+            ),
+            Ambiguity::ElementDelimiter => {
+                format!("has an element that contains '{prefix}array-element-delimiter'; choose another delimiter")
+            }
+            Ambiguity::OnlyEmptyElement => {
+                "has only one element, which is empty and would be lost; use a format such as 'json'".to_owned()
+            }
+            Ambiguity::Unquoted => format!(
+                "contains the field delimiter or a line break, or starts a comment; remove '{prefix}disable-quote-character', or set \
+                 '{prefix}escape-character'"
+            ),
+        };
+        let name = self.schema.field(column).name();
+        Error::Data(format!("format 'csv': a value of column '{name}' {reason}"))
     }
 
     fn needs_quotes(&self, text: &[u8]) -> bool {
@@ -58,6 +147,7 @@ impl CsvEncoder {
         // Java counts UTF-16 units.
         text.encode_utf16().take(MAX_UNQUOTED + 1).count() > MAX_UNQUOTED
             || text.contains(is_unsafe)
+            || self.is_comment(text.as_bytes())
             // Without quotes, it would be read as a byte order mark.
             || text.starts_with('\u{feff}')
     }
@@ -74,15 +164,22 @@ impl CsvEncoder {
     }
 }
 
-fn write_null(out: &mut Vec<u8>, options: &CsvOptions) {
-    if let Some(literal) = &options.null_literal {
-        out.extend_from_slice(literal.as_bytes());
-    }
-}
-
-/// Appends a cell without quotes; true if it is a text, which may need them.
-fn write_scalar(out: &mut Vec<u8>, column: &Column<'_>, row: usize, options: &CsvOptions) -> bool {
+/// Appends a field or an element without quotes.
+fn write_value(
+    out: &mut Vec<u8>,
+    column: &Column<'_>,
+    row: usize,
+    options: &CsvOptions,
+) -> Written {
+    let (start, null) = (
+        out.len(),
+        options.null_literal.as_deref().map(str::as_bytes),
+    );
     match &column.cells {
+        _ if column.is_null(row) => {
+            out.extend_from_slice(null.unwrap_or_default());
+            return Ok(());
+        }
         Cells::Decimal(values, scale) if options.scientific_decimals => {
             print::decimal_stripped(out, values.value(row), *scale);
         }
@@ -92,52 +189,63 @@ fn write_scalar(out: &mut Vec<u8>, column: &Column<'_>, row: usize, options: &Cs
         }
         Cells::List(list, element) => {
             let elements = entries(list.value_offsets(), row).map(|entry| (&**element, entry));
-            write_elements(out, elements, options);
+            write_elements(out, elements, options)?;
         }
         Cells::Row(columns) => {
-            write_elements(out, columns.iter().map(|column| (column, row)), options);
+            write_elements(out, columns.iter().map(|column| (column, row)), options)?;
         }
         // What it leaves out is refused by `check_type`.
         cells => {
             cells.write_plain(out, row);
         }
     }
-    !matches!(
-        column.cells,
-        Cells::Null | Cells::Exact(_) | Cells::Float32(_) | Cells::Float64(_) | Cells::Decimal(..)
-    )
+    if null == Some(&out[start..]) {
+        return Err(Ambiguity::NullLiteral);
+    }
+    Ok(())
 }
 
 fn write_elements<'c, 'a: 'c>(
     out: &mut Vec<u8>,
-    elements: impl Iterator<Item = (&'c Column<'a>, usize)>,
+    elements: impl ExactSizeIterator<Item = (&'c Column<'a>, usize)>,
     options: &CsvOptions,
-) {
+) -> Written {
+    let (delimiter, count) = (options.array_delimiter.as_bytes(), elements.len());
     for (index, (column, row)) in elements.enumerate() {
-        if index > 0 {
-            out.extend_from_slice(options.array_delimiter.as_bytes());
+        let start = out.len();
+        write_value(out, column, row, options)?;
+        if count == 1 && out.len() == start {
+            return Err(Ambiguity::OnlyEmptyElement);
         }
-        if column.is_null(row) {
-            write_null(out, options);
-        } else {
-            write_scalar(out, column, row, options);
+        let end = (index + 1 < count).then(|| out.len() - start);
+        if end.is_some() {
+            out.extend_from_slice(delimiter);
+        }
+        // A delimiter of several characters can also begin inside the element. An empty one never divides.
+        let found = memmem::find(&out[start..], delimiter).filter(|_| !delimiter.is_empty());
+        if found != end {
+            return Err(Ambiguity::ElementDelimiter);
         }
     }
+    Ok(())
 }
 
 impl Encoder for CsvEncoder {
     fn encode(&mut self, batch: &Batch, out: &mut EncodedRecords) -> Result<()> {
         let columns = columns_of(batch)?;
+        let mut text = std::mem::take(&mut self.scratch);
         for row in 0..batch.num_rows() {
             for (index, column) in columns.iter().enumerate() {
                 if index > 0 {
                     out.bytes
                         .extend_from_slice(self.options.delimiter.as_bytes());
                 }
-                self.write_cell(&mut out.bytes, column, row);
+                self.write_cell(&mut out.bytes, (index, column), row, &mut text)
+                    .map_err(|ambiguity| self.refusal(index, ambiguity))?;
             }
             out.ends.push(out.bytes.len());
         }
+        self.scratch = text;
         Ok(())
     }
 }

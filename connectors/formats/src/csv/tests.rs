@@ -4,11 +4,12 @@ use arrow::datatypes::{DataType, Field, SchemaRef, TimeUnit};
 use proptest::prelude::*;
 use weir_connectors_api::OptionReader;
 use weir_connectors_api::testing::options;
-use weir_dataflow::Batch;
 use weir_dataflow::testing::{format_rows, schema};
 use weir_dataflow::types::{LogicalField, LogicalType};
+use weir_dataflow::{Batch, Error};
 
-use crate::{EncodedRecords, Format};
+use crate::json::{JsonDecoder, JsonOptions};
+use crate::{Decoder, EncodedRecords, Format};
 
 fn format(pairs: &[(&str, &str)]) -> Format {
     let mut all = vec![("format", "csv")];
@@ -176,6 +177,86 @@ fn encode(pairs: &[(&str, &str)], lines: &[&str]) -> Vec<String> {
     out.iter()
         .map(|line| String::from_utf8(line.to_vec()).unwrap())
         .collect()
+}
+
+/// Writes a row that is given as JSON, and checks that its line is read as that row.
+fn round_trip(pairs: &[(&str, &str)], row: &str) -> weir_dataflow::Result<String> {
+    let pair = schema(&[("x", DataType::Utf8), ("y", DataType::Utf8)]);
+    let table = schema(&[
+        ("s", DataType::Utf8),
+        ("n", DataType::Float64),
+        ("a", DataType::new_list(DataType::Utf8, true)),
+        ("r", DataType::Struct(pair.fields().clone())),
+    ]);
+    let mut json = JsonDecoder::new(Arc::clone(&table), &JsonOptions::default())?;
+    let rows = json.decode(&[row.as_bytes()]).unwrap().columns;
+    let csv = format(&[pairs, &[("csv.null-literal", "NULL")]].concat());
+    let mut out = EncodedRecords::default();
+    csv.encoder(&table)?
+        .encode(&Batch::inserts(rows.clone()), &mut out)?;
+    let read = csv.decoder(&table, &table)?.decode(&[&out.bytes]).unwrap();
+    assert_eq!(read.columns, rows, "{row}");
+    Ok(String::from_utf8(out.bytes).unwrap())
+}
+
+#[test]
+fn a_value_is_read_back_or_refused() {
+    let unquoted = ("csv.disable-quote-character", "true");
+    let (escaped, comments) = (
+        ("csv.escape-character", "^"),
+        ("csv.allow-comments", "true"),
+    );
+    let colons = ("csv.array-element-delimiter", "::");
+    for (pairs, row, line) in [
+        (
+            &[colons][..],
+            r#"{"a": ["a;b", "c:"], "r": {"x": ""}}"#,
+            "NULL,NULL,a;b::c:,::NULL",
+        ),
+        (
+            &[unquoted, escaped],
+            r#"{"s": "a,b\n^"}"#,
+            "a^,b^n^^,NULL,NULL,NULL",
+        ),
+        (
+            &[("csv.field-delimiter", ".")],
+            r#"{"n": 1.5}"#,
+            "NULL.\"1.5\".NULL.NULL",
+        ),
+        (
+            &[comments, ("csv.field-delimiter", "\\t")],
+            r##"{"s": "#1"}"##,
+            "\"#1\"\tNULL\tNULL\tNULL",
+        ),
+    ] {
+        assert_eq!(round_trip(pairs, row).unwrap(), line);
+    }
+    for (pairs, row, reason) in [
+        (
+            &[][..],
+            r#"{"a": ["a;b", "c"]}"#,
+            "'a' has an element that contains 'csv.array-element-delimiter'",
+        ),
+        (
+            &[],
+            r#"{"r": {"x": "z", "y": "x;y"}}"#,
+            "'r' has an element",
+        ),
+        (&[colons], r#"{"a": ["a:", "b"]}"#, "'a' has an element"),
+        (&[], r#"{"a": [""]}"#, "only one element"),
+        (&[], r#"{"a": [null]}"#, "'a' equals 'csv.null-literal'"),
+        (&[], r#"{"a": ["b", "NULL"]}"#, "'a' equals"),
+        (&[], r#"{"s": "NULL"}"#, "'s' equals"),
+        (&[unquoted], r#"{"s": "a,b"}"#, "field delimiter"),
+        (&[unquoted], r#"{"s": "a\nb"}"#, "line break"),
+        (&[unquoted, comments], r##"{"s": "#1"}"##, "comment"),
+    ] {
+        let error = round_trip(pairs, row).unwrap_err();
+        assert!(
+            matches!(&error, Error::Data(message) if message.contains(reason)),
+            "{error}"
+        );
+    }
 }
 
 /// Quoted is what has a character below '-', or more than 24 characters.

@@ -1,14 +1,16 @@
 //! Columns to JSON, as Flink's Jackson writes it.
 
 use arrow::array::RecordBatch;
-use arrow::datatypes::{DataType, Field, SchemaRef};
+use arrow::datatypes::{DataType, Field, Fields, SchemaRef};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use weir_dataflow::types::LogicalType;
 use weir_dataflow::{Batch, Error, Result};
 
 use super::decode::check_type;
 use super::options::{JsonOptions, NullKey};
 use crate::cells::{Cells, Column, entries};
+use crate::column::map_fields;
 use crate::{EncodedRecords, Encoder, print};
 
 /// Writes one object a row; row kinds are not written.
@@ -18,34 +20,41 @@ pub struct JsonEncoder {
 }
 
 /// The names of a row's fields with quotes and colon, and those of the rows inside.
+#[derive(Default)]
 pub struct Names {
     fields: Vec<(Vec<u8>, Names)>,
+    /// For a TIME: the digits of its milliseconds that are beyond its precision.
+    excess_digits: u32,
 }
 
 impl Names {
     pub(crate) fn of_schema(schema: &SchemaRef, options: &JsonOptions) -> Self {
+        Self::of_fields(schema.fields(), options)
+    }
+
+    fn of_fields(fields: &Fields, options: &JsonOptions) -> Self {
         Self {
-            fields: schema
-                .fields()
-                .iter()
-                .map(|field| name(field, options))
-                .collect(),
+            fields: fields.iter().map(|field| name(field, options)).collect(),
+            ..Self::default()
         }
     }
 
-    fn of_type(data_type: &DataType, options: &JsonOptions) -> Self {
-        let fields = match data_type {
-            DataType::Struct(fields) => fields.iter().map(|field| name(field, options)).collect(),
-            DataType::List(element) => return Self::of_type(element.data_type(), options),
-            DataType::Map(entries, _) => match entries.data_type() {
-                DataType::Struct(pair) if pair.len() == 2 => {
-                    return Self::of_type(pair[1].data_type(), options);
-                }
-                _ => Vec::new(),
+    fn of_field(field: &Field, options: &JsonOptions) -> Self {
+        match field.data_type() {
+            DataType::Struct(fields) => Self::of_fields(fields, options),
+            DataType::List(element) => Self::of_field(element, options),
+            DataType::Map(entries, _) => map_fields(entries).map_or_else(
+                |_| Self::default(),
+                |(_, value)| Self::of_field(value, options),
+            ),
+            _ => match LogicalType::from_field(field) {
+                Some(LogicalType::Time(precision)) => Self {
+                    excess_digits: 3_u32.saturating_sub(precision.into()),
+                    ..Self::default()
+                },
+                _ => Self::default(),
             },
-            _ => Vec::new(),
-        };
-        Self { fields }
+        }
     }
 }
 
@@ -53,7 +62,7 @@ fn name(field: &Field, options: &JsonOptions) -> (Vec<u8>, Names) {
     let mut quoted = Vec::new();
     write_string(&mut quoted, field.name(), options);
     quoted.push(b':');
-    (quoted, Names::of_type(field.data_type(), options))
+    (quoted, Names::of_field(field, options))
 }
 
 impl JsonEncoder {
@@ -173,9 +182,11 @@ fn write_value(
             });
         }
         Cells::Time(values) => {
-            // Flink's JSON drops the fraction.
-            let seconds = (values.value(row) / 1000) as u32;
-            quoted_if(out, true, |out| print::time(out, seconds, 0));
+            let ms = values.value(row).unsigned_abs();
+            let ms = ms - ms % 10_u32.pow(names.excess_digits);
+            quoted_if(out, true, |out| {
+                print::time(out, ms / 1000, ms % 1000 * 1_000_000)
+            });
         }
         Cells::Timestamp(values, unit, zoned) => {
             let separator = options.timestamps.separator();

@@ -373,6 +373,7 @@ fn scalars_are_written_as_flink_does() {
             "\"2026-03-31 18:40:01Z\"",
         ),
         (LogicalType::Time(0), "\"18:40:01\"", "\"18:40:01\""),
+        (LogicalType::Time(3), "\"10:00:00.750\"", "\"10:00:00.75\""),
         (LogicalType::Date, "\"2026-03-31\"", "\"2026-03-31\""),
         (LogicalType::Decimal(10, 3), "100", "1E+2"),
         (LogicalType::Decimal(10, 3), "1.5", "1.5"),
