@@ -100,7 +100,7 @@ impl<'a> Trial<'a> {
                         .in_file(file),
                 );
             };
-            if let Some(text) = difference(table, &Rows::load(expected, file)?)? {
+            if let Some(text) = difference(table, &Rows::load(expected, file, None)?)? {
                 differences.push(format!(
                     "{}: line {}: {text}",
                     file.display(),

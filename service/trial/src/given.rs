@@ -1,6 +1,6 @@
 //! Turns the rows of `given` into the input of a job.
 //!
-//! A file is first taken for test rows, whose meaning does not depend on the table's format. If it is not valid as such, it is read as the
+//! A file is first taken for test rows, which take only the NULL literal from the table's format. If it is not valid as such, it is read as the
 //! table would read it.
 
 use std::path::{Path, PathBuf};
@@ -18,7 +18,7 @@ use crate::job::Job;
 use crate::replacements::{Feed, Lookup};
 use crate::rows::{KIND, Rows, check_updates};
 use crate::sources::SourceTable;
-use crate::table_file::TableFile;
+use crate::table_file::{TableFile, null_literal};
 
 type Lookups = Vec<(Arc<Lookup>, Batch)>;
 type Scans = Vec<(Feed, Batch)>;
@@ -52,7 +52,11 @@ pub(crate) struct Given<'a> {
 impl Given<'_> {
     pub fn load(&self) -> Result<Input> {
         let source = SourceTable::find(self.graph, self.rows, self.case)?;
-        let rows = Rows::load(self.rows, &self.case.file);
+        let rows = Rows::load(
+            self.rows,
+            &self.case.file,
+            null_literal(source.spec).as_deref(),
+        );
         let table_file = match &self.rows.content {
             Content::File(path) if path.exists() && !needs_test_rows(path, &rows, &source) => {
                 TableFile::new(source.spec, path, self.connectors)
@@ -145,7 +149,7 @@ impl Given<'_> {
     }
 }
 
-/// Test rows would take the table's NULL literal, quotes or escapes for text.
+/// Test rows would take the table's quotes or escapes for text.
 fn refuse_table_syntax(rows: Rows, file: &TableFile) -> Result<Rows> {
     let special = rows
         .csv_fields()

@@ -24,7 +24,8 @@ pub(crate) struct Rows {
 }
 
 impl Rows {
-    pub fn load(table: &TableRows, test_file: &Path) -> Result<Self> {
+    /// In a CSV file, `null_literal` is NULL, as an empty field is.
+    pub fn load(table: &TableRows, test_file: &Path, null_literal: Option<&str>) -> Result<Self> {
         let path = match &table.content {
             Content::File(path) => path,
             Content::Inline(nodes) => {
@@ -43,7 +44,7 @@ impl Rows {
         let read = if is_json_lines(path) {
             read_json_lines(&text).map(|nodes| (Vec::new(), nodes))
         } else if is_csv(path) {
-            read_csv(&text)
+            read_csv(&text, null_literal)
         } else {
             return Err(unreadable("expected a .csv or .jsonl file"));
         };
@@ -159,7 +160,7 @@ fn read_json_lines(text: &str) -> Result<Vec<Node>, Mistake> {
 }
 
 /// The names in the header, and the rows.
-fn read_csv(text: &str) -> Result<(Vec<String>, Vec<Node>), Mistake> {
+fn read_csv(text: &str, null_literal: Option<&str>) -> Result<(Vec<String>, Vec<Node>), Mistake> {
     // The reader would count the line break of CRLF for the next record.
     let text = text.replace("\r\n", "\n");
     let first = text.lines().next().unwrap_or_default();
@@ -194,7 +195,7 @@ fn read_csv(text: &str) -> Result<(Vec<String>, Vec<Node>), Mistake> {
         let record = record.map_err(invalid)?;
         let line = line_of(record.position());
         let pairs = header.iter().zip(record.iter()).flat_map(|(name, text)| {
-            let value = (!text.is_empty()).then_some(text);
+            let value = Some(text).filter(|text| !text.is_empty() && Some(*text) != null_literal);
             [
                 Node::scalar(1, Some(name.trim())),
                 Node::scalar(line, value),
@@ -265,7 +266,7 @@ mod tests {
                 .concat()
         };
         let recorded = "{\"s\": \"a;\\\"b\"}\n{\"$op\": \"-D\", \"s\": null}\n";
-        let (_, nodes) = read_csv("s;$op\r\n\"a;\"\"b\";\r\n;-D\r\n").unwrap();
+        let (_, nodes) = read_csv("s;$op\r\n\"a;\"\"b\";\r\n;-D\r\n", None).unwrap();
         assert_eq!(nodes[1].line, 3);
         assert_eq!(printed(nodes), recorded);
         assert_eq!(printed(read_json_lines(recorded).unwrap()), recorded);
@@ -280,13 +281,13 @@ mod tests {
             ("a,\n1,\n", 1, "trailing"),
             ("sep=;\na;b;c\n", 1, "sep="),
         ] {
-            let mistake = read_csv(text).unwrap_err();
+            let mistake = read_csv(text, None).unwrap_err();
             assert!(
                 mistake.line == line && mistake.message.contains(cause),
                 "{mistake:?}"
             );
         }
-        assert_eq!(read_csv("a\n\"\"\n\"x\n\ny\"\n").unwrap().1.len(), 2);
+        assert_eq!(read_csv("a\n\"\"\n\"x\n\ny\"\n", None).unwrap().1.len(), 2);
         assert!(
             read_json_lines("[\n{}\n]")
                 .unwrap_err()
@@ -304,7 +305,7 @@ mod tests {
             ("+U\n-D", true, None),
             ("-U\n+U", true, Some(2)),
         ] {
-            let (_, rows) = read_csv(&format!("$op\n{kinds}")).unwrap();
+            let (_, rows) = read_csv(&format!("$op\n{kinds}"), None).unwrap();
             let mistake = check_updates(&rows, is_upsert).err();
             assert_eq!(mistake.map(|mistake| mistake.line), line, "{kinds}");
         }

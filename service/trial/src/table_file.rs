@@ -70,22 +70,20 @@ impl TableFile {
     pub fn csv_option_in(&self, field: &str) -> Option<&'static str> {
         let value = |key: &str| self.source.options.get(key).map(String::as_str);
         // Otherwise the header shows that the file is not in the table's format.
-        if !value("csv.ignore-first-line").is_some_and(|flag| flag.eq_ignore_ascii_case("true")) {
+        let skips_header = value("csv.ignore-first-line")
+            .is_some_and(|flag| flag.eq_ignore_ascii_case("true"))
+            || value("csv.skip-lines").is_some_and(|lines| lines != "0");
+        if !skips_header {
             return None;
         }
         let is_special = |key: &&str| match (*key, value(key)) {
             (_, None) | ("csv.quote-character", Some("\"")) => false,
-            ("csv.null-literal", Some(literal)) => field == literal,
             ("csv.quote-character", Some(quote)) => field.starts_with(quote),
             (_, Some(escape)) => field.contains(escape),
         };
-        [
-            "csv.null-literal",
-            "csv.quote-character",
-            "csv.escape-character",
-        ]
-        .into_iter()
-        .find(is_special)
+        ["csv.quote-character", "csv.escape-character"]
+            .into_iter()
+            .find(is_special)
     }
 
     /// Columns that are not in the records, such as metadata columns, are NULL. Blocks.
@@ -132,6 +130,11 @@ impl TableFile {
         }
         rows.with_data(rows_of(schema, columns, rows.num_rows())?)
     }
+}
+
+/// The text that stands for NULL in the table's CSV records.
+pub(crate) fn null_literal(table: &v1::Source) -> Option<String> {
+    format_options(&table.options)?.remove("csv.null-literal")
 }
 
 /// The options of the format of a file, or of a record's value.

@@ -214,11 +214,18 @@ fn a_csv_file_with_a_header_keeps_the_syntax_of_its_table() {
         project.write("t.csv", content);
         project.run("test test.yaml").fine();
     }
-    // The table's files have no header, so these are test rows.
+    // The literal is NULL however the table deals with a header.
     let script = project.read("app.sql");
-    project.write("app.sql", &script.replace("'true'", "'false'"));
-    project.write("t.csv", "id,note\n1,n/a\n");
-    project.run("test test.yaml").fine();
+    for option in ["'csv.skip-lines' = '1',", ""] {
+        project.write(
+            "app.sql",
+            &script.replace("'csv.ignore-first-line' = 'true',", option),
+        );
+        for content in ["id,note\n1,n/a\n2,b\n", "note,id\nn/a,1\nb,2\n"] {
+            project.write("t.csv", content);
+            project.run("test test.yaml").fine();
+        }
+    }
 }
 
 #[test]
