@@ -77,6 +77,19 @@ public final class Functions {
     }
   }
 
+  public static class Amount extends ScalarFunction {
+    public @DataTypeHint("DECIMAL(5, 2)") BigDecimal eval(String text) {
+      return new BigDecimal(text);
+    }
+  }
+
+  @FunctionHint(output = @DataTypeHint("ROW<amounts ARRAY<DECIMAL(5, 2)>>"))
+  public static class Amounts extends TableFunction<Row> {
+    public void eval(String text) {
+      collect(Row.of((Object) new BigDecimal[] {new BigDecimal(text)}));
+    }
+  }
+
   public static class Successor extends ScalarFunction {
     public int eval(int number) {
       return number + 1;

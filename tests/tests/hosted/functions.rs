@@ -76,9 +76,17 @@ fn run(planner: &str, script: &str, line: &str) -> Said {
             class.to_lowercase()
         )
     };
-    let functions = ["Same", "Seen", "Overloaded", "Words", "Faulty"]
-        .map(declare)
-        .concat();
+    let functions = [
+        "Same",
+        "Seen",
+        "Overloaded",
+        "Words",
+        "Faulty",
+        "Amount",
+        "Amounts",
+    ]
+    .map(declare)
+    .concat();
     let script = format!("SET 'table.exec.planner' = '{planner}'; {functions}\n{script}");
     run_with_jar(&jar(PROGRAM, line), &script, line)
 }
@@ -195,6 +203,27 @@ fn an_exception_fails_the_job_unless_it_has_a_dead_letter_table() {
         letters[0].reason.contains("no such customer") && letters[0].record.contains("throws"),
         "{letters:?}"
     );
+}
+
+#[test]
+fn a_decimal_result_that_is_too_large_fails_its_row() {
+    let (letters, texts) = (Letters::create(), "(VALUES ('1.005'), ('1000')) t(s)");
+    let script = format!(
+        "{} CREATE TABLE results (d DECIMAL(5, 2)) WITH ('connector' = 'print');
+         INSERT INTO results SELECT amount(s) FROM {texts}
+         UNION ALL SELECT a[1] FROM {texts}, LATERAL TABLE(amounts(s)) u(a);",
+        letters.statements()
+    );
+    let said = run("weir", &script, "2.3");
+    assert!(
+        said.fine().matches("+I[1.01]").count() == 2 && !said.out.contains("+I[null]"),
+        "{said:?}"
+    );
+    let is_overflow = letters
+        .read()
+        .into_iter()
+        .map(|letter| letter.reason.contains("range of DECIMAL(5, 2)"));
+    assert_eq!(Vec::from_iter(is_overflow), [true, true]);
 }
 
 #[test]

@@ -1,6 +1,7 @@
 package weir.host.function;
 
 import java.util.List;
+import java.util.function.Consumer;
 import java.util.stream.IntStream;
 import org.apache.flink.table.api.ValidationException;
 import org.apache.flink.table.data.conversion.DataStructureConverter;
@@ -24,6 +25,7 @@ final class Call {
   private final Invoker invoker;
   private final List<DataStructureConverter<Object, Object>> converters;
   private final DataStructureConverter<Object, Object> resultConverter;
+  private final Consumer<Object> rangeCheck;
 
   Call(CallSpec spec, Signature signature, UserDefinedFunction function, ClassLoader loader)
       throws ReflectiveOperationException {
@@ -43,6 +45,7 @@ final class Call {
     converters.forEach(converter -> converter.open(loader));
     resultConverter = converter(signature.result());
     resultConverter.open(loader);
+    rangeCheck = Decimals.rangeCheck(signature.result());
   }
 
   private static DataStructureConverter<Object, Object> converter(DataType type) {
@@ -92,10 +95,13 @@ final class Call {
     return invoker.invoke(function, arguments);
   }
 
-  /** Converts what the function has returned or collected. */
+  /** Converts what the function has returned or collected. An overflow is its row's error. */
   Object toInternal(Object result) {
     try {
+      rangeCheck.accept(result);
       return resultConverter.toInternalOrNull(result);
+    } catch (ArithmeticException overflow) {
+      throw overflow;
     } catch (RuntimeException mismatch) {
       throw returned("a value that is not of type " + signature.result() + ": " + mismatch);
     }

@@ -81,7 +81,10 @@ final class TableEvaluation implements Evaluation, Collector<Object> {
       thrown = caught;
     }
     isEvaluating = false;
-    if (collectFailure != null) {
+    if (collectFailure instanceof ArithmeticException) {
+      thrown = collectFailure;
+      collectFailure = null;
+    } else if (collectFailure != null) {
       throw collectFailure;
     }
     if (thrown == null) {
