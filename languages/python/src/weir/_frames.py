@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import base64
+import datetime as dt
 import sys
 import uuid
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -93,14 +95,43 @@ def _to_arrow(data: Any) -> pa.Table:
     try:
         if pandas and isinstance(data, pandas.DataFrame):
             named = [name for name in data.index.names if name is not None and name not in data.columns]
-            return pa.Table.from_pandas(data.reset_index(named) if named else data, preserve_index=False)
+            data = data.reset_index(named) if named else data
+            return _with_same_times(pa.Table.from_pandas(data, preserve_index=False), data)
         if polars and isinstance(data, polars.DataFrame):
             return data.to_arrow()
-        if isinstance(data, dict) or hasattr(data, "__arrow_c_stream__"):
+        if isinstance(data, dict):
+            return _with_same_times(pa.table(data), data)
+        if hasattr(data, "__arrow_c_stream__"):
             return pa.table(data)
     except (TypeError, ValueError, OverflowError, pa.ArrowException) as error:
         raise DataError(f"cannot convert the table to Arrow: {'; '.join(map(str, error.args))}") from None
     raise DataError(f"expected a pandas or polars DataFrame, an Arrow table or a dict of columns, not {type(data).__name__}")
+
+
+def _with_same_times(table: pa.Table, data: Any) -> pa.Table:
+    """Arrow takes the type of Python objects from the first one, and cuts the dates and times of the others to it."""
+    for (name, values), column in zip(data.items(), table.columns, strict=True):
+        has_objects = isinstance(values, list | tuple) or str(getattr(values, "dtype", "")) == "object"
+        if has_objects and _has_times(column.type) and (changed := set(_times(list(values))) - set(_times(column.to_pylist()))):
+            advice = "give all its values one class, and either all or none a time zone; for nanoseconds, use the dtype datetime64[ns]"
+            raise DataError(f"the column {name!r} would have the type {column.type}, which changes {changed.pop()[0]!r}; {advice}")
+    return table
+
+
+def _has_times(type_: pa.DataType) -> bool:
+    return pa.types.is_temporal(type_) or any(_has_times(type_.field(index).type) for index in range(type_.num_fields))
+
+
+def _times(value: Any) -> Iterator[tuple[Any, int]]:
+    """The dates, times and durations at every depth, each with its nanoseconds."""
+    if isinstance(value, list | tuple | dict):
+        for part in value.values() if isinstance(value, dict) else value:
+            yield from _times(part)
+    # NaT is not equal to itself.
+    elif isinstance(value, dt.date | dt.time | dt.timedelta) and value == value:
+        if isinstance(value, dt.datetime) and value.utcoffset() is not None:
+            value = value.astimezone(dt.timezone.utc)
+        yield value, getattr(value, "nanosecond", 0)
 
 
 def _sql_type(type_: pa.DataType) -> tuple[str, pa.DataType]:

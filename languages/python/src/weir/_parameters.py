@@ -44,7 +44,7 @@ def _value(value: Any, name: str, depth: int) -> list[Any]:
     """The name of the type, and the value as text or as a list of values."""
     if depth > _DEPTH_MAX:
         raise DataError(f"parameter {name} is nested more than {_DEPTH_MAX} levels deep")
-    value = _plain(value)
+    value = _plain(value, name)
     if isinstance(value, list | tuple | set | frozenset):
         return ["array", [_value(item, name, depth + 1) for item in value]]
     if isinstance(value, Mapping):
@@ -55,14 +55,20 @@ def _value(value: Any, name: str, depth: int) -> list[Any]:
         raise DataError(f"parameter {name}: {error}") from None
 
 
-def _plain(value: Any) -> Any:
+def _plain(value: Any, name: str) -> Any:
     """Replaces the scalars and missing values of NumPy and pandas."""
     pandas, numpy = sys.modules.get("pandas"), sys.modules.get("numpy")
     if pandas and (value is pandas.NA or value is pandas.NaT):
         return None
     if numpy and isinstance(value, numpy.generic | numpy.ndarray):
-        # tolist() turns times in nanoseconds into integers.
-        return (value.astype(f"{value.dtype.kind}8[us]") if value.dtype.kind in "mM" else value).tolist()
+        if value.dtype.kind not in "mM":
+            return value.tolist()
+        # tolist() turns times in nanoseconds, and those that Python cannot hold, into integers.
+        times = value.astype(f"{value.dtype.kind}8[us]")
+        is_exact = numpy.array_equal(times.astype(value.dtype), value, equal_nan=True) and numpy.can_cast(value.dtype, times.dtype, "same_kind")
+        if not is_exact or any(isinstance(time, int) for time in times.ravel().tolist()):
+            raise DataError(f"parameter {name}: {value} cannot be given in microseconds; round it, or pass a pandas.Timestamp")
+        return times.tolist()
     return value
 
 
@@ -90,8 +96,11 @@ def _scalar(value: Any) -> tuple[str, str]:
 
 def _temporal(value: Any) -> tuple[str, str]:
     if isinstance(value, dt.datetime):
+        nanosecond = getattr(value, "nanosecond", 0)
         if value.utcoffset() is None:
-            return "timestamp", value.isoformat(" ")
+            return "timestamp", f"{dt.datetime.isoformat(value, ' ', 'microseconds')}{nanosecond:03}" if nanosecond else value.isoformat(" ")
+        if nanosecond:
+            raise ValueError(f"a timestamp with a time zone has at most microseconds, but the value is {value}")
         return "instant", value.astimezone(dt.timezone.utc).replace(tzinfo=None).isoformat(" ", "microseconds")
     if isinstance(value, dt.date):
         return "date", value.isoformat()
@@ -100,7 +109,7 @@ def _temporal(value: Any) -> tuple[str, str]:
             raise ValueError(f"TIME has no time zone and at most milliseconds, but the value is {value}")
         return "time", value.isoformat("milliseconds" if value.microsecond else "seconds")
     if isinstance(value, dt.timedelta):
-        if value.microseconds % 1000:
+        if value.microseconds % 1000 or getattr(value, "nanoseconds", 0):
             raise ValueError(f"INTERVAL has at most milliseconds, but the value is {value}")
         return "interval", str(value // dt.timedelta(milliseconds=1))
     raise ValueError(f"values of type {type(value).__name__} have no SQL type")

@@ -4,6 +4,7 @@ import datetime as dt
 from decimal import Decimal
 
 import numpy as np
+import pandas as pd
 import pytest
 from support import rows
 
@@ -88,3 +89,19 @@ def test_unsupported_values_are_named(shared_session):
         shared_session.sql("SELECT ?, ?", [1, object()])
     with pytest.raises(weir.ArgumentError, match="list"):
         shared_session.sql("SELECT ?", "a")
+
+
+@pytest.mark.parametrize(
+    "value",
+    [
+        np.datetime64("2026-01-01T00:00:00.000000001"),
+        np.datetime64("20000-01-01"),
+        np.timedelta64(1, "M"),
+        pd.Timestamp("2026-01-01 00:00:00.000000001Z"),
+        pd.Timedelta(1),
+    ],
+    ids=repr,
+)
+def test_a_time_is_not_cut(shared_session, value):
+    with pytest.raises(weir.DataError, match="parameter 1"):
+        shared_session.sql("SELECT ?", [value])

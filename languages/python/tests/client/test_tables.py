@@ -109,3 +109,22 @@ def test_windows_over_an_event_time_count_every_row(session, zone):
 def test_an_unfit_event_time_is_refused(session, columns, message):
     with pytest.raises(weir.DataError, match=message):
         session.register_table("events", columns, event_time="ts")
+
+
+NOON = dt.datetime(2026, 1, 1, 12)
+
+
+@pytest.mark.parametrize(
+    "values",
+    [
+        [NOON.date(), NOON],
+        [[NOON], [NOON.replace(tzinfo=dt.timezone(dt.timedelta(hours=2)))]],
+        [dt.time(12, tzinfo=dt.timezone.utc)],
+        [NOON, pd.Timestamp("2026-01-01 00:00:00.000000001")],
+    ],
+    ids=["date", "zone", "time", "nanoseconds"],
+)
+def test_python_objects_are_not_cut_to_the_type_of_the_first(shared_session, values):
+    for data in ({"t": values}, pd.DataFrame({"t": pd.Series(values, dtype=object)})):
+        with pytest.raises(weir.DataError, match=r"column '?t"):
+            shared_session.register_table("times", data)

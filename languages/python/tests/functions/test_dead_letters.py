@@ -5,7 +5,7 @@ import json
 import pytest
 
 import weir
-from weir.functions.flink_stand_in import AggregateFunction, udaf
+from weir.functions.flink_stand_in import AggregateFunction, udaf, udf
 
 GOOD, BAD = [1, 2, 4, 5], [0, 3, 6]
 
@@ -99,3 +99,59 @@ def test_no_aggregate_counts_a_row_for_which_one_raises(session, tmp_path, condi
 def test_a_window_in_which_an_aggregate_raises_is_one_letter(session, tmp_path):
     query = "SELECT f(n), COUNT(*) FROM TABLE(TUMBLE(TABLE numbers, DESCRIPTOR(ts), INTERVAL '2' SECOND)) GROUP BY window_start, window_end"
     assert aggregated(session, tmp_path, query) == ([{"v": 9, "c": 2}], 3)
+
+
+def third(n):
+    return n + 0.5 if n % 3 == 0 else n
+
+
+async def awaited_third(n):
+    return third(n)
+
+
+def many_thirds(n):
+    yield from [n] * 3000
+    yield third(n)
+
+
+class Latest(AggregateFunction):
+    def __init__(self, result):
+        self.result = result
+
+    def create_accumulator(self):
+        return []
+
+    def accumulate(self, accumulator, n):
+        accumulator.append(n)
+
+    def get_value(self, accumulator):
+        return self.result(accumulator[-1])
+
+
+GROUPED = "SELECT f(n) FROM numbers GROUP BY n"
+OUTER = "SELECT DISTINCT COALESCE(v, -1) FROM numbers LEFT JOIN LATERAL TABLE(f(n)) AS t(v) ON TRUE"
+
+
+@pytest.mark.parametrize(
+    ("function", "query", "reason"),
+    [
+        (weir.udf(third, result_type="INT"), "SELECT f(n) FROM numbers", "returned the float"),
+        (weir.udf(awaited_third, result_type="INT"), "SELECT f(n) FROM numbers", "returned the float"),
+        (udf(third, result_type="INT"), "SELECT f(n) FROM numbers", "returned the float"),
+        (udf(lambda column: column.map(third), result_type="INT", func_type="pandas"), "SELECT f(n) FROM numbers", "returned the float"),
+        (weir.udtf(many_thirds, result_type="INT"), OUTER, "returned the float"),
+        (udaf(Latest(third), result_type="INT"), GROUPED, "returned the float"),
+        (udaf(Latest(plain), result_type="INT"), GROUPED, "raised ValueError"),
+    ],
+)
+def test_a_row_without_a_valid_result_is_a_letter(session, tmp_path, function, query, reason):
+    session.register_function(function, "f")
+    (tmp_path / "numbers").write_text("".join(f'{{"n": {n}}}\n' for n in range(7)))
+    for table, columns, form in [("numbers", "n INT", "json"), ("results", "v INT", "debezium-json"), ("letters", "reason STRING, record STRING", "json")]:
+        session.sql(f"CREATE TEMPORARY TABLE {table} ({columns}) WITH ('connector' = 'filesystem', 'path' = '{tmp_path / table}', 'format' = '{form}')")
+    session.sql("SET 'parallelism.default' = '1'; SET 'table.exec.dead-letter-table' = 'letters'")
+    session.sql(f"INSERT INTO results {query}").job.wait()
+    assert sorted(change["after"]["v"] for change in read(tmp_path / "results")) == GOOD
+    letters = read(tmp_path / "letters")
+    assert sorted(json.loads(letter["record"])["n"] for letter in letters) == BAD
+    assert all(reason in letter["reason"] for letter in letters)

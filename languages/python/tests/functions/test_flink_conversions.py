@@ -1,10 +1,21 @@
-"""PyFlink's decorators convert as PyFlink does. The long test gets the same expectations from PyFlink itself."""
+"""PyFlink's decorators convert as PyFlink does, unless that would change a value. The long test gets the same expectations from PyFlink itself."""
 
 import tarfile
 import zipfile
+from datetime import date, datetime, time, timezone
+from decimal import Decimal
+from zoneinfo import ZoneInfo
 
+import pandas as pd
+import pyarrow as pa
 import pytest
 from functions.twins import on_pyflink, on_weir
+
+from weir.functions import sql_types
+from weir.worker import flink_series, flink_values
+from weir.worker.columns import InvalidResult, arrow_type
+from weir.worker.from_python import from_python
+from weir.worker.to_python import to_python
 
 FUNCTIONS = """
 import datetime as dt
@@ -34,9 +45,9 @@ gross = udf(lambda d: d * Decimal("1.19"), result_type=T.DECIMAL(10, 2))
 half_even = udf(lambda: Decimal("0.125"), result_type=T.DECIMAL(10, 2))
 micros = udf(lambda: dt.datetime(2020, 1, 2, 3, 4, 5, 678999, dt.timezone.utc), result_type=T.TIMESTAMP(3))
 naive = udf(lambda: dt.datetime(2020, 1, 2, 3, 4, 5, 678999), result_type=T.TIMESTAMP(3))
-whole = udf(lambda x: -x / 4, result_type=T.INT())
+whole = udf(lambda x: -x / 7, result_type=T.INT())
 truth = udf(lambda x: x, result_type=T.BOOLEAN())
-day = udf(lambda: dt.datetime(2020, 1, 2, 3), result_type=T.DATE())
+day = udf(lambda: dt.datetime(2020, 1, 2), result_type=T.DATE())
 mutated = udf(renamed, result_type=T.STRING())
 picked = udf(lambda: Row(c=3, b=2, a=1), result_type=PAIR)
 positional = udtf(lambda: [Row(f1=1, f0=2), (3, 4, 5)], result_types=[T.INT(), T.INT()])
@@ -84,3 +95,81 @@ def test_on_weir(job):
 @pytest.mark.long
 def test_on_pyflink(job, tmp_path):
     assert on_pyflink(*job, CASES, tmp_path) == CASES
+
+
+ZONE = "Europe/Berlin"
+NOON = datetime(2026, 1, 1, 12)
+
+
+def as_scalar(value, sql):
+    convert = flink_values.result_conversion(sql, ZONE)
+    return from_python([convert(value) if convert else value], sql)
+
+
+def as_series(value, sql):
+    return flink_series.from_series(pd.Series([value]), sql, ZONE)
+
+
+@pytest.mark.parametrize("convert", [as_scalar, as_series])
+@pytest.mark.parametrize(
+    ("kind", "value", "expected"),
+    [
+        ("INT", 2.0, 2),
+        ("INT", True, 1),
+        ("BOOLEAN", 256, True),
+        ("DECIMAL(3, 1)", Decimal("1.26"), Decimal("1.3")),
+        ("DATE", datetime(2026, 1, 1), date(2026, 1, 1)),
+        ("TIMESTAMP(3)", NOON.replace(tzinfo=ZoneInfo(ZONE)), NOON),
+        ("TIMESTAMP_LTZ(3)", NOON.replace(tzinfo=ZoneInfo("Asia/Tokyo")), NOON.replace(hour=3, tzinfo=timezone.utc)),
+        ("TIMESTAMP_LTZ(3)", NOON, NOON.replace(tzinfo=timezone.utc)),
+        ("ARRAY<INT>", [1.0, None], [1, None]),
+    ],
+    ids=str,
+)
+def test_a_result_keeps_its_value(convert, kind, value, expected):
+    assert convert(value, sql_types.parse(kind)).to_pylist() == [expected]
+
+
+@pytest.mark.parametrize("convert", [as_scalar, as_series])
+@pytest.mark.parametrize(
+    ("kind", "value"),
+    [
+        ("INT", 19.99),
+        ("INT", Decimal("0.5")),
+        ("INT", 2**31),
+        ("BIGINT", 2.0**53),
+        ("BOOLEAN", 0.5),
+        ("FLOAT", 1e39),
+        ("DOUBLE", Decimal("1e400")),
+        ("DECIMAL(3, 1)", Decimal("100")),
+        ("DATE", NOON),
+        ("TIME(3)", time(12, tzinfo=timezone.utc)),
+        ("TIMESTAMP(3)", NOON.replace(tzinfo=ZoneInfo("Asia/Tokyo"))),
+        ("ARRAY<INT>", [1.5]),
+        ("MAP<STRING, INT>", {"a": 1.5}),
+        ("ROW<a INT>", (1.5,)),
+    ],
+    ids=str,
+)
+def test_a_result_that_would_change_is_rejected(convert, kind, value):
+    with pytest.raises(InvalidResult):
+        convert(value, sql_types.parse(kind))
+
+
+@pytest.mark.parametrize(
+    ("kind", "value"),
+    [
+        ("BIGINT", 2**53 + 1),
+        ("TIMESTAMP_LTZ(3)", datetime(2026, 3, 29, 2, 30, tzinfo=timezone.utc)),
+        ("TIMESTAMP(9)", pd.Timestamp("2026-01-01 00:00:00.000000001")),
+        ("ARRAY<DOUBLE>", [1.5, None]),
+        ("ARRAY<TIMESTAMP(9)>", [pd.Timestamp("2026-01-01 00:00:00.000000001"), None]),
+        ("MAP<STRING, INT>", [("a", 1), ("b", None)]),
+    ],
+    ids=str,
+)
+def test_an_argument_that_is_returned_is_unchanged(kind, value):
+    sql = sql_types.parse(kind)
+    column = pa.array([value, None], arrow_type(sql))
+    assert flink_series.from_series(flink_series.to_series(column, sql), sql, ZONE).equals(column)
+    assert as_scalar(to_python(column, sql)[0], sql).equals(column[:1])

@@ -34,6 +34,12 @@ class _Aggregate(Call):
                     vars(accumulator[place]).update(vars(field))
         return accumulator
 
+    def _attempt(self, compute: Callable[[Any], Any], argument: Any) -> Any:
+        try:
+            return compute(argument)
+        except Exception as error:
+            return self.raised(error)
+
     def _value(self, accumulator: Any) -> Any:
         value = self.function.target.get_value(accumulator)
         # It may be a part of the accumulator, which later rows change.
@@ -61,12 +67,6 @@ class CollectedAggregate(_Aggregate):
             columns = [outcome for outcome in outcomes if not isinstance(outcome, Raised)]
             return [around_failures(pa.concat_arrays(columns or [pa.nulls(0, arrow_type(self._result))]), outcomes, mask, failures)]
 
-    def _attempt(self, compute: Callable[[Any], Any], group: Any) -> Any:
-        try:
-            return compute(group)
-        except Exception as error:
-            return self.raised(error)
-
     def _of_rows(self, rows: Iterator[Iterable[Any]]) -> Any:
         result = self._attempt(self._fold, rows)
         # The rows after a failed one do not belong to the next group.
@@ -83,7 +83,7 @@ class CollectedAggregate(_Aggregate):
 
     def _of_series(self, group: pa.Array) -> pa.Array:
         """Each group is converted by itself, because a NULL in another one would turn its integers into floats."""
-        arguments = [self._series.to_series(column, sql, *self._zone) for column, sql in zip(group.flatten()[1:], self._types, strict=True)]
+        arguments = [self._series.to_series(column, sql) for column, sql in zip(group.flatten()[1:], self._types, strict=True)]
         result = self._fold([arguments]) if has_accumulator(self.function.target) else self.evaluate(*arguments)
         self.progress.steps += 1
         return self._series.from_scalar(result, self._result, *self._zone)
@@ -111,7 +111,7 @@ class IncrementalAggregate(_Aggregate):
             return void
         with blame(self.name):
             accumulators: dict[int, Any] = {}
-            add, pickles, values = self.function.target.accumulate, [], []
+            add, pickles, values, groups = self.function.target.accumulate, [], [], []
             for group, sign, is_emitted, arguments, stored in self._steps(batch):
                 if stored is not None:
                     accumulators[group] = self._load(stored)
@@ -119,18 +119,21 @@ class IncrementalAggregate(_Aggregate):
                     try:
                         (add if sign > 0 else self._retract)(accumulators[group], *arguments)
                     except Exception as error:
-                        self.raised(error)
-                        self._find_failures(batch, failures)
-                        # It has not raised again, so no row is to blame.
-                        if not failures:
-                            raise
+                        self._blame_rows(error, batch, failures, set())
                         return void
                 if is_emitted:
-                    values.append(self._value(accumulators[group]))
+                    values.append(self._attempt(self._value, accumulators[group]))
+                    groups.append(group)
                     pickles.append(self._codec.dumps(accumulators[group]))
                 self.progress.steps += 1
             emits = batch.column(2)
-            return [scatter(pa.array(pickles, pa.binary()), emits), self.column(values, emits)]
+            unusable: Failures = {}
+            column = self.column_without_failures(values, None, unusable)
+            if unusable:
+                unsteady = FunctionError("get_value has failed, but not when it was called again with the same rows; make it deterministic")
+                self._blame_rows(unsteady, batch, failures, {groups[place] for place in unusable})
+                return void
+            return [scatter(pa.array(pickles, pa.binary()), emits), scatter(column, emits)]
 
     def _steps(self, batch: pa.RecordBatch) -> Iterator[tuple[int, int, int, tuple[Any, ...] | None, bytes | None]]:
         """For each row: its group, its sign, whether it emits, its arguments if it counts, and the accumulator to start from."""
@@ -144,21 +147,30 @@ class IncrementalAggregate(_Aggregate):
     def _load(self, stored: bytes) -> Any:
         return self._codec.loads(stored) if stored else self._create()
 
-    def _find_failures(self, batch: pa.RecordBatch, failures: Failures) -> None:
-        """Adds each row to a copy of its accumulator, which a row that raises may leave half changed. All rows are insertions."""
+    def _blame_rows(self, error: Exception, batch: pa.RecordBatch, failures: Failures, without_value: set[int]) -> None:
+        """Adds each row to a copy of its accumulator, which a row that raises may leave half changed. All rows are insertions.
+
+        In the groups `without_value`, a row also fails if the value cannot be computed after it. Raises `error` if no row is to blame.
+        """
+        if not without_value:
+            self.raised(error)
         pickles: dict[int, bytes] = {}
         for row, (group, _, _, arguments, stored) in enumerate(self._steps(batch)):
             if stored is not None:
                 pickles[group] = stored
-            if arguments is not None:
-                accumulator = self._load(pickles[group])
-                try:
+            accumulator = self._load(pickles[group])
+            try:
+                if arguments is not None:
                     self.function.target.accumulate(accumulator, *arguments)
-                except Exception as error:
-                    failures[row] = self.raised(error)
-                else:
-                    pickles[group] = self._codec.dumps(accumulator)
+                if group in without_value:
+                    self.column([self._value(accumulator)], None)
+            except Exception as cause:
+                failures[row] = self.raised(cause)
+            else:
+                pickles[group] = self._codec.dumps(accumulator)
             self.progress.steps += 1
+        if not failures:
+            raise error
 
 
 def _flags(column: pa.Array) -> list[int]:

@@ -4,8 +4,8 @@ import contextlib
 import dataclasses
 import importlib
 from collections.abc import Iterable, Iterator, Mapping
-from datetime import tzinfo
-from itertools import chain, islice, repeat, starmap
+from itertools import chain, compress, groupby, islice, repeat, starmap
+from operator import itemgetter
 from typing import Any
 
 import pyarrow as pa
@@ -16,7 +16,7 @@ from ..functions.definition import entry_point
 from ..functions.errors import explain
 from . import flink_values
 from .channel import Disconnected
-from .columns import InvalidResult, arrow_type, numbers, scatter
+from .columns import InvalidColumn, InvalidResult, arrow_type, numbers, scatter
 from .failures import Failures, Raised, is_about_row
 from .from_arrow import as_column, from_arrow
 from .from_python import field_columns, from_python, is_flink_row
@@ -69,15 +69,14 @@ class Call:
         self._types = self._argument_types([sql_types.parse(text) for _, text in spec["arguments"]])
         self._condition: int | None = spec["condition"]
         self._result = sql_types.parse(spec["result_type"])
-        self._zone: tuple[tzinfo, ...] = ()
+        self._zone: tuple[str, ...] = ()
         self._to_arguments: list[flink_values.Conversion | None] = [None] * len(self._types)
         self._to_result: flink_values.Conversion | None = None
         if function.is_flink:
-            uses_zone = any("TIMESTAMP_LTZ" in str(sql) for sql in [*self._types, self._result])
-            zone = flink_values.session_zone(context.settings.get("table.local-time-zone", "UTC") if uses_zone else "UTC")
+            zone = context.settings.get("table.local-time-zone", "UTC")
             self._zone, self._result = (zone,), flink_values.unchecked(self._result)
-            self._to_arguments = [flink_values.argument_conversion(sql, zone) for sql in self._types]
-            self._to_result = flink_values.result_conversion(self._result)
+            self._to_arguments = list(map(flink_values.argument_conversion, self._types))
+            self._to_result = flink_values.result_conversion(self._result, zone)
 
     def _argument_types(self, planned: list[sql_types.SqlType]) -> list[sql_types.SqlType]:
         """The types that the function receives, given those of the call's columns."""
@@ -116,10 +115,24 @@ class Call:
 
     def column_without_failures(self, results: list[Any], mask: pa.Array | None, failures: Failures) -> pa.Array:
         """Like `column`, for results that may be `Raised`."""
-        if not self.isolates_rows or Raised not in set(map(type, results)):
-            return self.column(results, mask)
-        column = self.column([result for result in results if not isinstance(result, Raised)], None)
+        try:
+            if not self.isolates_rows or Raised not in set(map(type, results)):
+                return self.column(results, mask)
+            column = self.column([result for result in results if not isinstance(result, Raised)], None)
+        except InvalidResult as error:
+            self.raised(error)
+            results = list(map(self.checked, results))
+            column = self.column([result for result in results if not isinstance(result, Raised)], None)
         return around_failures(column, results, mask, failures)
+
+    def checked(self, result: Any) -> Any:
+        """The result, or `Raised` if it does not fit its type."""
+        try:
+            if not isinstance(result, Raised):
+                self.column([result], None)
+        except InvalidResult as error:
+            return self.raised(error)
+        return result
 
     def scalar(self, batch: pa.RecordBatch) -> pa.Array:
         """One result per row of `batch`."""
@@ -176,7 +189,7 @@ class Call:
     def _vectorized(self, columns: list[pa.Array]) -> pa.Array:
         self.progress.watch(())
         if self.function.kind == "pandas":
-            arguments = (self._series.to_series(column, sql, *self._zone) for column, sql in zip(columns, self._types, strict=True))
+            arguments = (self._series.to_series(column, sql) for column, sql in zip(columns, self._types, strict=True))
             return self._series.from_series(self.evaluate(*arguments), self._result, *self._zone)
         result = self.evaluate(*columns)
         return from_python(result, self._result) if isinstance(result, list) else from_arrow(as_column(result), self._result)
@@ -187,33 +200,64 @@ class Call:
             columns, count, mask = self.select(batch)
             origins: list[int] = []
             results: list[Any] = []
+            # A failure is sent with a later row's results, or an outer join would take its row for one without any.
+            unsent: Failures = {}
+            long_rows: set[int] = set()
+
+            def take_part(is_last: bool) -> tuple[list[pa.Array], bool]:
+                part = self._valid_part(origins, results, unsent, long_rows)
+                end = batch.num_rows if is_last else max(numbers(part[0][-1:]), default=0)
+                failures.update({place: unsent.pop(place) for place in list(unsent) if place < end})
+                origins.clear()
+                results.clear()
+                return part, is_last
+
             self.progress.watch(results)
             for place, arguments in zip(_places(count, mask), self.rows(columns, count), strict=True):
                 self.progress.steps += 1
                 try:
                     produced = _result_rows(self.evaluate(*arguments))
-                    if self.isolates_rows:
-                        produced = self._run_ahead(produced)
+                    held = self._run_ahead(produced) if self.isolates_rows else []
                 except Exception as error:
-                    failures[place] = self.raised(error)
+                    unsent[place] = self.raised(error)
                     continue
+                if held:
+                    produced = chain(held, produced)
+                    if results and len(results) + len(held) >= _PART_ROWS:
+                        yield take_part(False)
+                    if len(held) == _PART_ROWS:
+                        long_rows.add(place)
                 while True:
                     results.extend(islice(produced, _PART_ROWS - len(results)))
                     origins.extend(repeat(place, len(results) - len(origins)))
                     if len(results) < _PART_ROWS:
                         break
-                    yield self._part(origins, results), False
-                    origins.clear()
-                    results.clear()
-            yield self._part(origins, results), True
+                    yield take_part(False)
+            yield take_part(True)
 
-    def _run_ahead(self, produced: Iterator[Any]) -> Iterator[Any]:
-        """A dead letter must have no output, so the first results are held back. A later exception fails the job."""
+    def _run_ahead(self, produced: Iterator[Any]) -> list[Any]:
+        """A dead letter must have no output, so the first results are held back. An error of a row with more results fails the job."""
         first = []
         for result in islice(produced, _PART_ROWS):
             first.append(result)
             self.progress.steps += 1
-        return chain(first, produced)
+        return first
+
+    def _valid_part(self, origins: list[int], results: list[Any], failures: Failures, long_rows: set[int]) -> list[pa.Array]:
+        """Leaves out the input rows that have an invalid result, and adds them to `failures`."""
+        try:
+            return self._part(origins, results)
+        except InvalidResult as error:
+            self.raised(error)
+        for place, pairs in groupby(zip(origins, results, strict=True), itemgetter(0)):
+            try:
+                self._part([], [result for _, result in pairs])
+            except InvalidResult as error:
+                if place in long_rows:
+                    raise
+                failures[place] = self.raised(error)
+        is_kept = [place not in failures for place in origins]
+        return self._part(list(compress(origins, is_kept)), list(compress(results, is_kept)))
 
     def _part(self, origins: list[int], results: list[Any]) -> list[pa.Array]:
         row = self._result
@@ -229,7 +273,7 @@ class Call:
 
 def _of_length(column: pa.Array, count: int) -> pa.Array:
     if len(column) != count:
-        raise InvalidResult(f"{len(column)} values for {count} rows")
+        raise InvalidColumn(f"{len(column)} values for {count} rows")
     return column
 
 

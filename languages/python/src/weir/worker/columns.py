@@ -14,6 +14,8 @@ STRINGS = ("CHAR", "VARCHAR", "STRING")
 BINARIES = ("BINARY", "VARBINARY", "BYTES")
 TIMESTAMPS = ("TIMESTAMP", "TIMESTAMP_LTZ")
 MAPS = ("MAP", "MULTISET")
+# From here on, a float may stand for another integer.
+MAX_EXACT_FLOAT = 2**53
 
 _PLAIN = {
     "NULL": pa.null(),
@@ -37,6 +39,10 @@ _FORMATS: dict[int, Literal["b", "h", "i", "q"]] = {8: "b", 16: "h", 32: "i", 64
 
 class InvalidResult(Exception):
     """A result does not fit its SQL type. The text continues "the function returned"."""
+
+
+class InvalidColumn(InvalidResult):
+    """The result of a vectorized function is wrong as a whole, so no row is to blame."""
 
 
 def arrow_type(sql: SqlType) -> pa.DataType:

@@ -1,6 +1,6 @@
 """PyFlink's conversions of arguments and results, as differences from Weir's own.
 
-A result that PyFlink would reject is left as it is, so Weir's own conversion accepts or explains it.
+They change a result only by rounding it to its declared scale or precision. Any other is left as it is, so Weir's own conversion accepts or explains it.
 """
 
 import importlib
@@ -8,22 +8,24 @@ import math
 import re
 from collections.abc import Callable
 from dataclasses import replace
-from datetime import date, datetime, time, timedelta, timezone, tzinfo
+from datetime import datetime, time, timedelta, timezone, tzinfo
 from decimal import Context, Decimal, InvalidOperation
-from numbers import Number
+from functools import cache
+from numbers import Integral, Number
 from typing import Any
 from zoneinfo import ZoneInfo
 
 from ..functions.sql_types import SqlType
-from .columns import BINARIES, FLOATS, INTEGERS, STRINGS, TIMESTAMPS, stored_digits
+from ..functions.values import NanoDatetime
+from .columns import BINARIES, FLOATS, INTEGERS, MAX_EXACT_FLOAT, STRINGS, TIMESTAMPS, stored_digits
 from .from_python import is_flink_row
 
 Conversion = Callable[[Any], Any]
-_FLOAT_MAX = 3.4028235677973366e38
 _OFFSET = re.compile(r"(?:GMT|UTC|UT)?([+-])(\d\d?):?(\d\d)?")
 
 
-def session_zone(name: str) -> tzinfo:
+@cache
+def _session_zone(name: str) -> tzinfo:
     if found := _OFFSET.fullmatch(name):
         return timezone(timedelta(hours=int(found[2]), minutes=int(found[3] or 0)) * int(f"{found[1]}1"))
     return timezone.utc if name in ("UTC", "Z", "default") else ZoneInfo(name)
@@ -38,12 +40,9 @@ def unchecked(sql: SqlType) -> SqlType:
     return replace(sql, children=tuple(map(unchecked, sql.children)))
 
 
-def argument_conversion(sql: SqlType, zone: tzinfo) -> Conversion | None:
+def argument_conversion(sql: SqlType) -> Conversion | None:
     """For a value of `to_python`. None if it stays as it is."""
-    if sql.name == "TIMESTAMP_LTZ":
-        # PyFlink labels the time in UTC with the session's zone, and a result is read as UTC again.
-        return _optional(lambda value: value.replace(tzinfo=zone))
-    inner = [argument_conversion(child, zone) for child in sql.children]
+    inner = [argument_conversion(child) for child in sql.children]
     if sql.name != "ROW":
         return _collection(sql, inner) if any(inner) else None
     row_class = importlib.import_module("pyflink.common").Row
@@ -56,14 +55,14 @@ def argument_conversion(sql: SqlType, zone: tzinfo) -> Conversion | None:
     return _optional(to_row)
 
 
-def result_conversion(sql: SqlType) -> Conversion | None:
-    """For a value that goes to `from_python`."""
-    inner = [result_conversion(child) for child in sql.children]
+def result_conversion(sql: SqlType, zone: str) -> Conversion | None:
+    """For a value that goes to `from_python`. `zone` is the session's."""
+    inner = [result_conversion(child, zone) for child in sql.children]
     if sql.name == "ROW":
         return _optional(lambda row: _fields(row, sql, inner))
     if sql.children:
         return _collection(sql, inner) if any(inner) else None
-    scalar = _scalar(sql)
+    scalar = _scalar(sql, zone)
     return scalar and _optional(scalar)
 
 
@@ -91,27 +90,29 @@ def _fields(row: Any, sql: SqlType, inner: list[Conversion | None]) -> Any:
         values = [row[names.index(name)] for name in sql.names]
     elif not names and (is_flink_row(row) or isinstance(row, tuple)) and len(row) >= len(inner):
         values = list(row)
+    elif isinstance(row, dict) and set(row) == set(sql.names):
+        values = [row[name] for name in sql.names]
     else:
         return row
     return tuple(convert(value) if convert else value for convert, value in zip(inner, values, strict=False))
 
 
-def _scalar(sql: SqlType) -> Conversion | None:
+def _scalar(sql: SqlType, zone: str) -> Conversion | None:
     if sql.name in INTEGERS:
-        return lambda value: int(value) if type(value) is not int and _is_number(value) and math.isfinite(value) else value
+        return lambda value: int(value) if type(value) is not int and _is_whole(value) else value
     if sql.name == "BOOLEAN":
-        return lambda value: int(value) != 0 if _is_number(value) and 0 <= value < 256 else value
+        return lambda value: bool(value) if type(value) is not bool and _is_whole(value) else value
     if sql.name in FLOATS:
-        return lambda value: _float(float(value), sql) if _is_number(value) else value
+        return lambda value: _float(value) if type(value) is not float and _is_number(value) else value
     if sql.name == "DECIMAL":
         context, step = Context(prec=sql.size), Decimal(1).scaleb(-sql.scale)
         return lambda value: _quantized(value, step, context)
     if sql.name == "DATE":
-        return lambda value: date.fromordinal(value.toordinal()) if isinstance(value, datetime) else value
+        return lambda value: value.date() if isinstance(value, datetime) and value.time() == time() else value
     if sql.name == "TIME":
-        return lambda value: time(value.hour, value.minute, value.second, value.microsecond // 1000 * 1000) if isinstance(value, time | datetime) else value
+        return lambda value: value.replace(microsecond=value.microsecond // 1000 * 1000) if isinstance(value, time) else value
     if sql.name in TIMESTAMPS:
-        return lambda value: _timestamp(value, sql) if isinstance(value, datetime) else value
+        return lambda value: _timestamp(value, sql, zone) if isinstance(value, datetime) else value
     return None
 
 
@@ -119,8 +120,18 @@ def _is_number(value: object) -> bool:
     return (isinstance(value, Number) and not isinstance(value, complex)) or type(value).__name__ in ("bool", "bool_")
 
 
-def _float(value: float, sql: SqlType) -> float:
-    return math.copysign(math.inf, value) if sql.name == "FLOAT" and abs(value) >= _FLOAT_MAX else value
+def _is_whole(value: Any) -> bool:
+    if isinstance(value, Decimal):
+        return value.is_finite() and value.adjusted() < 20 and value == value.to_integral_value()
+    return isinstance(value, Integral) or (_is_number(value) and abs(value) < MAX_EXACT_FLOAT and value == int(value))
+
+
+def _float(value: Any) -> Any:
+    try:
+        number = float(value)
+    except (OverflowError, ValueError):
+        return value
+    return value if math.isinf(number) and number != value else number
 
 
 def _quantized(value: Any, step: Decimal, context: Context) -> Any:
@@ -130,7 +141,15 @@ def _quantized(value: Any, step: Decimal, context: Context) -> Any:
         return value
 
 
-def _timestamp(value: datetime, sql: SqlType) -> datetime:
-    microsecond = value.microsecond // 1000 * 1000 if stored_digits(sql) == 3 else value.microsecond
-    zone = timezone.utc if sql.name == "TIMESTAMP_LTZ" else None
-    return datetime(value.year, value.month, value.day, value.hour, value.minute, value.second, microsecond, zone)
+def _timestamp(value: datetime, sql: SqlType, zone: str) -> datetime:
+    """As in PyFlink, a datetime without a zone is a TIMESTAMP_LTZ in UTC. One in the session's zone is the same TIMESTAMP either way."""
+    digits = stored_digits(sql)
+    result = datetime.combine(value.date(), value.timetz())
+    if digits == 3:
+        result = result.replace(microsecond=value.microsecond // 1000 * 1000)
+    if value.utcoffset() is None:
+        result = result.replace(tzinfo=timezone.utc if sql.name == "TIMESTAMP_LTZ" else None)
+    elif sql.name == "TIMESTAMP" and result.utcoffset() == result.astimezone(_session_zone(zone)).utcoffset():
+        result = result.replace(tzinfo=None)
+    nanosecond = getattr(value, "nanosecond", 0)
+    return NanoDatetime.of(result, nanosecond) if nanosecond and digits == 9 else result

@@ -8,7 +8,21 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from ..functions.sql_types import DAY_TIME, SqlType
-from .columns import BINARIES, FLOATS, INTEGERS, MAPS, STRINGS, TIMESTAMPS, InvalidResult, around_nulls, arrow_type, elements, entry_types, stored_digits
+from .columns import (
+    BINARIES,
+    FLOATS,
+    INTEGERS,
+    MAPS,
+    STRINGS,
+    TIMESTAMPS,
+    InvalidColumn,
+    InvalidResult,
+    around_nulls,
+    arrow_type,
+    elements,
+    entry_types,
+    stored_digits,
+)
 from .variants import check_json
 
 _kinds = pa.types
@@ -43,7 +57,7 @@ def as_column(result: Any) -> pa.Array:
         return result
     if getattr(result, "ndim", None) == 1:
         return as_column(pa.array(result))
-    raise InvalidResult(f"{type(result).__name__} instead of an array with one value per row")
+    raise InvalidColumn(f"{type(result).__name__} instead of an array with one value per row")
 
 
 def from_arrow(column: pa.Array, sql: SqlType) -> pa.Array:
@@ -54,7 +68,7 @@ def from_arrow(column: pa.Array, sql: SqlType) -> pa.Array:
     if column.null_count == len(column):
         return check_nulls(pa.nulls(len(column), arrow_type(sql)), sql)
     if not any(accepts(column.type) for accepts in _ACCEPTED[sql.name]):
-        raise InvalidResult(f"a column of {column.type} for the type {sql}")
+        raise InvalidColumn(f"a column of {column.type} for the type {sql}")
     check_nulls(column, sql)
     if sql.children:
         return around_nulls(column, lambda valid: _nested(valid, sql))

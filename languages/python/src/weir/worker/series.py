@@ -8,13 +8,12 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from ..functions.sql_types import DAY_TIME, SqlType
-from .columns import FLOATS, INTEGERS, STRINGS, TIMESTAMPS, InvalidResult
+from .columns import FLOATS, INTEGERS, MAX_EXACT_FLOAT, STRINGS, TIMESTAMPS, InvalidColumn, InvalidResult
 from .from_arrow import as_column, field_order, from_arrow
 from .from_python import from_python
 from .to_python import to_python
 
 _MASKED = {"BOOLEAN": pd.arrays.BooleanArray, **dict.fromkeys(INTEGERS, pd.arrays.IntegerArray), **dict.fromkeys(FLOATS, pd.arrays.FloatingArray)}
-_MAX_EXACT_FLOAT = 2**53
 
 
 def to_series(column: pa.Array, sql: SqlType) -> pd.Series:
@@ -40,7 +39,7 @@ def _check_order(index: pd.Index) -> None:
         return
     if np.array_equal(np.sort(index.to_numpy()), np.arange(len(index))):
         advice = "call sort_index() to match rows by index, or reset_index(drop=True) or to_numpy() to match them by position"
-        raise InvalidResult(f"rows whose index is in another order than that of its arguments; {advice}")
+        raise InvalidColumn(f"rows whose index is in another order than that of its arguments; {advice}")
 
 
 def from_series(result: Any, sql: SqlType) -> pa.Array:
@@ -64,7 +63,7 @@ def from_series(result: Any, sql: SqlType) -> pa.Array:
 
 def _whole_numbers(column: pa.Array, sql: SqlType) -> pa.Array:
     """pandas turns integers with missing values into floats, for example in `Series.map`."""
-    inexact = pc.or_(pc.not_equal(pc.floor(column), column), pc.greater_equal(pc.abs(column), float(_MAX_EXACT_FLOAT)))
+    inexact = pc.or_(pc.not_equal(pc.floor(column), column), pc.greater_equal(pc.abs(column), float(MAX_EXACT_FLOAT)))
     if inexact.true_count:
         raise InvalidResult(f"the float {column.filter(inexact)[0].as_py()!r} for the type {sql}; use the dtype 'Int64' for integers")
     return column.cast(pa.int64())
