@@ -16,14 +16,14 @@ pub(super) enum Portions {
         encoder: Box<dyn Encoder>,
         records: EncodedRecords,
     },
-    Rows,
+    Rows(Box<Container>),
 }
 
 impl Portions {
     pub(super) fn new(format: &Format, schema: &SchemaRef) -> Result<Self> {
         if let Some(container) = format.container() {
             container.check(schema)?;
-            return Ok(Self::Rows);
+            return Ok(Self::Rows(Box::new(container)));
         }
         Ok(Self::Lines {
             encoder: format.delimited_encoder(schema, b"\n")?,
@@ -32,8 +32,12 @@ impl Portions {
     }
 
     pub(super) fn portion(&mut self, batch: &Batch) -> Result<Portion> {
-        let Self::Lines { encoder, records } = self else {
-            return Ok(Portion::Rows(batch.data().clone()));
+        let (encoder, records) = match self {
+            Self::Lines { encoder, records } => (encoder, records),
+            Self::Rows(container) => {
+                container.check_rows(batch.data())?;
+                return Ok(Portion::Rows(batch.data().clone()));
+            }
         };
         records.clear();
         encoder.encode(batch, records)?;

@@ -75,12 +75,24 @@ fn int96_timestamps_keep_their_years() {
 fn a_row_that_cannot_be_read_or_written_is_a_dead_letter() {
     let sample = Path::new(env!("CARGO_MANIFEST_DIR")).join("samples/formats/int96.parquet");
     let directory = tempfile::tempdir().unwrap();
-    let [lines, arrays] = ["t.raw", "t.csv"].map(|name| directory.path().join(name));
+    let [lines, arrays, nanos] =
+        ["t.raw", "t.csv", "t.parquet"].map(|name| directory.path().join(name));
     let texts = "INSERT INTO t VALUES ('a'), ('b' || CHR(10) || 'c')";
     let elements = "INSERT INTO t VALUES (ARRAY['a;b', 'c']), (ARRAY['d', 'e'])";
     let printed = "CREATE TABLE o (t TIMESTAMP(9)) WITH ('connector' = 'print'); INSERT INTO o SELECT t FROM t";
+    let far =
+        "INSERT INTO t VALUES (TIMESTAMP '9999-12-31 00:00:00'), (TIMESTAMP '2026-01-01 00:00:00')";
     for (table, insert, expected) in [
-        (table(&lines, "s STRING", ""), texts, &["line break"][..]),
+        (
+            table(
+                &nanos,
+                "t TIMESTAMP(3)",
+                ", 'parquet.timestamp.time.unit' = 'nanos'",
+            ),
+            far,
+            &["9999-12-31"][..],
+        ),
+        (table(&lines, "s STRING", ""), texts, &["line break"]),
         (
             table(&arrays, "a ARRAY<STRING>", ""),
             elements,

@@ -62,6 +62,17 @@ impl Container {
         }
     }
 
+    /// Whether a file can hold the values. They are written later, when no row can be set aside.
+    ///
+    /// # Errors
+    /// For a timestamp outside the range of its stored unit.
+    pub fn check_rows(&self, rows: &RecordBatch) -> Result<()> {
+        match self {
+            Self::Avro(_) => Ok(()),
+            Self::Parquet(files) => files.check_rows(rows),
+        }
+    }
+
     /// Reads the columns `read` from row `skip` on. Columns that the file does not have are NULL.
     ///
     /// # Errors

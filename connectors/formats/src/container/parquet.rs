@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::sync::Arc;
 
+use arrow::array::RecordBatch;
 use arrow::datatypes::{DataType, Field, FieldRef, Fields, Schema, SchemaRef, TimeUnit};
 use parquet::arrow::arrow_reader::ArrowReaderMetadata;
 use parquet::arrow::arrow_writer::ArrowWriterOptions;
@@ -96,6 +97,16 @@ impl ParquetFiles {
         };
         let mut reader = Reader::new(selection, usize::try_from(skip).unwrap_or(usize::MAX))?;
         Ok(until_error(move || reader.next_rows()))
+    }
+
+    pub(super) fn check_rows(&self, rows: &RecordBatch) -> Result<()> {
+        if self.unit == Some(TimeUnit::Nanosecond) {
+            let schema = Schema::new(stored(rows.schema_ref().fields(), self.unit));
+            conform::batch(rows, &Arc::new(schema), conform::Purpose::Write).map_err(|misfit| {
+                Error::Data(format!("cannot write a row in Parquet: {misfit}"))
+            })?;
+        }
+        Ok(())
     }
 
     pub(super) fn create(&self, file: File, schema: &SchemaRef) -> Result<Box<ParquetWriter>> {

@@ -1,9 +1,9 @@
 //! CSV to columns.
 
-use arrow::datatypes::{FieldRef, SchemaRef, TimeUnit};
+use arrow::datatypes::{SchemaRef, TimeUnit};
 use weir_dataflow::{Error, Result};
 
-use super::options::{CsvOptions, check_type};
+use super::options::{CsvOptions, check_type, has_empty_rows};
 use super::split::{Fields, is_line_end, next_line};
 use crate::charset::{unicode_text, utf8_text};
 use crate::column::{Column, Values};
@@ -28,7 +28,6 @@ pub(crate) struct CsvDecoder {
     positions: Vec<usize>,
     /// Fields of a line.
     width: usize,
-    /// Whether an empty line is a row: the table has one column, and that column can take an empty field.
     has_empty_rows: bool,
     options: CsvOptions,
     fields: Fields,
@@ -46,16 +45,8 @@ impl CsvDecoder {
                 Error::Internal(format!("column '{}' is not in the table", field.name()))
             })
         });
-        let takes_empty = |field: &FieldRef| {
-            let of = field.data_type();
-            of.is_string()
-                || of.is_binary()
-                || of.is_nested()
-                || options.null_literal.as_deref() == Some("")
-        };
         Ok(Self {
-            has_empty_rows: !options.allow_comments
-                && matches!(&table.fields()[..], [only] if takes_empty(only)),
+            has_empty_rows: has_empty_rows(table, &options),
             positions: positions.collect::<Result<_>>()?,
             columns: read
                 .fields()

@@ -4,7 +4,7 @@ use arrow::datatypes::SchemaRef;
 use memchr::{memchr2, memmem};
 use weir_dataflow::{Batch, Error, Result};
 
-use super::options::{CsvOptions, check_type};
+use super::options::{CsvOptions, check_type, has_empty_rows};
 use crate::cells::{Cells, Column, entries};
 use crate::json::columns_of;
 use crate::{EncodedRecords, Encoder, print};
@@ -20,6 +20,8 @@ pub(crate) struct CsvEncoder {
     min_safe: char,
     /// Whether a number or Boolean can contain the delimiter.
     divides_numbers: bool,
+    /// Whether an empty field would make a line that readers skip.
+    hides_empty_field: bool,
     scratch: Vec<u8>,
 }
 
@@ -44,6 +46,7 @@ impl CsvEncoder {
         let highest = delimiter.max(quote).max('\r');
         Ok(Self {
             schema: SchemaRef::clone(schema),
+            hides_empty_field: schema.fields().len() == 1 && !has_empty_rows(schema, &options),
             options,
             min_safe: char::from_u32(highest as u32 + 1).unwrap_or(char::MAX),
             divides_numbers: delimiter.is_ascii_alphanumeric()
@@ -72,6 +75,7 @@ impl CsvEncoder {
             is_number && !(self.divides_numbers && self.is_divided(text))
         };
         match self.options.quote {
+            Some(quote) if self.hides_empty_field && text.is_empty() => out.extend([quote, quote]),
             _ if is_plain => out.extend_from_slice(text),
             Some(quote) if self.needs_quotes(text) => self.write_quoted(out, text, quote),
             Some(_) => out.extend_from_slice(text),

@@ -1,6 +1,6 @@
 //! The options `csv.*`.
 
-use arrow::datatypes::{DataType, Field};
+use arrow::datatypes::{DataType, Field, Schema};
 use weir_connectors_api::OptionReader;
 use weir_dataflow::{Error, Result};
 
@@ -96,4 +96,16 @@ pub(super) fn check_type(field: &Field) -> Result<()> {
          contain only scalar types",
         field.name()
     )))
+}
+
+/// Whether an empty line is a row: the table has one column, and that column can take an empty field.
+pub(super) fn has_empty_rows(table: &Schema, options: &CsvOptions) -> bool {
+    let takes_empty = |field: &Field| {
+        let of = field.data_type();
+        of.is_string()
+            || of.is_binary()
+            || of.is_nested()
+            || options.null_literal.as_deref() == Some("")
+    };
+    !options.allow_comments && matches!(&table.fields()[..], [only] if takes_empty(only))
 }

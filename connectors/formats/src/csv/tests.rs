@@ -259,6 +259,21 @@ fn a_value_is_read_back_or_refused() {
     }
 }
 
+#[test]
+fn a_row_is_not_written_as_a_line_that_readers_skip() {
+    let table = schema(&[("n", DataType::Int32)]);
+    let (rows, mut out) = (
+        weir_dataflow::testing::batch(&table, "null").unwrap(),
+        EncodedRecords::default(),
+    );
+    format(&[])
+        .encoder(&table)
+        .unwrap()
+        .encode(&rows, &mut out)
+        .unwrap();
+    assert_eq!(out.bytes, b"\"\"");
+}
+
 /// Quoted is what has a character below '-', or more than 24 characters.
 #[test]
 fn quoting_is_jacksons() {
