@@ -102,7 +102,7 @@ impl ParquetFiles {
     pub(super) fn check_rows(&self, rows: &RecordBatch) -> Result<()> {
         if self.unit == Some(TimeUnit::Nanosecond) {
             let schema = Schema::new(stored(rows.schema_ref().fields(), self.unit));
-            conform::batch(rows, &Arc::new(schema), conform::Purpose::Write).map_err(|misfit| {
+            conform::batch(rows, &Arc::new(schema), Purpose::Write).map_err(|misfit| {
                 Error::Data(format!("cannot write a row in Parquet: {misfit}"))
             })?;
         }

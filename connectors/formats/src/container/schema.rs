@@ -34,10 +34,10 @@ impl Container {
             Self::Parquet(_) => {
                 let metadata = ArrowReaderMetadata::load(&file, ArrowReaderOptions::new())
                     .map_err(|error| Error::Data(error.to_string()))?;
-                let as_written = int96::in_column_units(&file, metadata.clone(), metadata.schema());
+                let coarse = int96::without_overflow(&file, metadata.clone(), metadata.schema());
                 Ok(FileSchema {
                     row: DataType::Struct(metadata.schema().fields().clone()),
-                    exceeds_nanoseconds: as_written.is_err(),
+                    exceeds_nanoseconds: !matches!(coarse, Ok(None)),
                 })
             }
         }
