@@ -52,6 +52,8 @@ pub(crate) fn format_version(nodes: &[Node]) -> u32 {
     };
     let needs_version_5 = |node: &Node| match &node.kind {
         Kind::Calc(spec) => !spec.postponed.is_empty(),
+        Kind::GroupAggregate(spec) => spec.empty_result != 0,
+        Kind::ChangelogNormalize(spec) => spec.keeps_all,
         _ => false,
     };
     if nodes.iter().any(needs_version_5) {
