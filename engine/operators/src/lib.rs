@@ -15,6 +15,7 @@ mod held_output_tests;
 mod input;
 mod key_table;
 mod late;
+mod postponed;
 mod progress;
 mod state;
 #[cfg(test)]

@@ -19,7 +19,8 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, BooleanArray, RecordBatch};
 use arrow::datatypes::{DataType, Schema};
-use datafusion_common::Result;
+use datafusion_common::cast::as_string_array;
+use datafusion_common::{DataFusionError, Result};
 use datafusion_expr::{ColumnarValue, Operator};
 use datafusion_physical_expr::PhysicalExpr;
 use datafusion_physical_expr::expressions::{BinaryExpr, Column};
@@ -47,6 +48,8 @@ enum Kind {
     Chain(Operator),
     /// A result of CASE. DataFusion repeats a constant there, so its copies are counted first.
     Branch,
+    /// Its first operand, or the error whose message is the second.
+    Postponed,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -66,6 +69,7 @@ impl Node {
         let own = match kind {
             Kind::Call(function) => Failure::of_call(function, &operands, &data_type),
             Kind::Chain(_) if data_type.is_integer() => Failure::Overflow,
+            Kind::Postponed => Failure::Invalid,
             _ => Failure::Never,
         };
         Arc::new(Self {
@@ -149,6 +153,13 @@ impl PhysicalExpr for Node {
                 Arc::new(float::compare(&left, operator, &right, order)?)
             }
             Kind::Chain(operator) => self.chain(operator, batch)?,
+            Kind::Postponed => {
+                let messages = column(self.operand(1)?, batch)?;
+                if let Some(message) = as_string_array(&messages)?.iter().flatten().next() {
+                    return Err(DataFusionError::Execution(message.to_owned()));
+                }
+                return self.operand(0)?.evaluate(batch);
+            }
             Kind::Branch => {
                 let value = self.operand(0)?.evaluate(batch)?;
                 size::spend_on_copies(&value, batch.num_rows())

@@ -63,6 +63,7 @@ pub(crate) fn format_version(nodes: &[Node]) -> u32 {
         Kind::Sort(spec) => spec.order.is_empty(),
         Kind::WindowRank(spec) => spec.last_by_attribute,
         Kind::GroupAggregate(spec) => spec.empty_result != 0 || spec.holds_output,
+        Kind::Calc(spec) => !spec.postponed.is_empty(),
         Kind::ChangelogNormalize(spec) => spec.keeps_all,
         kind => kind.holds_output(),
     };
