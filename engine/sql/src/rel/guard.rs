@@ -44,7 +44,7 @@ pub(crate) fn can_fail(expr: &Expr) -> bool {
             Expr::ScalarFunction(call) => match (call.func.name(), call.args.as_slice()) {
                 ("__divide" | "MOD", [_, divisor, ..]) => varies(divisor),
                 (name, [_, from, to, ..]) if cast::is_cast(name) => {
-                    cast::can_fail(name, literal_text(from), literal_text(to))
+                    names_text_type(from) && !names_text_type(to)
                 }
                 (name, _) => FALLIBLE.contains(&name) || python::as_call(node).is_some(),
             },
@@ -68,9 +68,23 @@ pub(super) fn is_arithmetic(node: &Expr) -> bool {
         Expr::Negative(_) => true,
         Expr::ScalarFunction(call) => {
             ["__plus", "__minus", "__times", "ABS", "ROUND"].contains(&call.name())
+                || (is_failing_cast(node) && !call.args.get(1).is_some_and(names_text_type))
         }
         _ => false,
     }
+}
+
+/// Whether the node is a cast that some value does not fit.
+fn is_failing_cast(node: &Expr) -> bool {
+    let Expr::ScalarFunction(call) = node else {
+        return false;
+    };
+    let text = |index: usize| literal_text(call.args.get(index)?);
+    cast::is_cast(call.name()) && cast::can_fail(call.name(), text(1), text(2))
+}
+
+fn names_text_type(argument: &Expr) -> bool {
+    literal_text(argument).is_some_and(|name| name.contains("CHAR") || name.contains("STRING"))
 }
 
 fn literal_text(argument: &Expr) -> Option<&str> {
@@ -170,7 +184,8 @@ pub(crate) fn split(
 /// Whether guards are copied to an expression. Unlike [`can_fail`], this does not affect the shape of a plan.
 pub(crate) fn needs_guard(expr: &Expr) -> bool {
     let rejects = |node: &Expr| {
-        Ok(matches!(node, Expr::ScalarFunction(call) if weir_expr::functions::rejects_rows(call)))
+        Ok(is_failing_cast(node)
+            || matches!(node, Expr::ScalarFunction(call) if weir_expr::functions::rejects_rows(call)))
     };
     can_fail(expr) || expr.exists(rejects).unwrap_or(true)
 }
