@@ -104,6 +104,13 @@ settings! {
         description: "Plans OVER in batch mode with the streaming operators, to [restore a \
             snapshot](../../CHANGELOG.md#changed-plans) that has their state.",
     }
+    LEGACY_BATCH_UPDATES: bool = "table.exec.legacy-batch-updates" {
+        kind: Flag,
+        default: Value("false"),
+        impact: Results(Compared),
+        description: "Plans a batch job with operators that update their results, to [restore a \
+            snapshot](releases.md#snapshots-of-batch-jobs) that has their state.",
+    }
     LOOKUP_CAPACITY: u32 = "table.exec.async-lookup.buffer-capacity" {
         kind: AtLeast(1),
         default: Value("100"),
@@ -152,6 +159,13 @@ settings! {
         impact: Results(FromNowOn),
         description: "`ENABLED` selects the casts of Flink 1.14: CAST returns NULL instead of failing, does not trim or pad strings \
             and bytes, and prints booleans and NULL elements in lower case.",
+    }
+    INTEGER_OVERFLOW: String = "table.exec.integer-overflow" {
+        kind: OneOf(&["ERROR", "WRAP"]),
+        default: Value("ERROR"),
+        impact: Results(FromNowOn),
+        description: "`WRAP` lets `+`, `-`, `*`, ABS and CAST between integer types wrap around, for queries that compute hashes. \
+            Aggregates and TRY_CAST are not affected.",
     }
     FORCE_RECOMPILE: bool = "table.plan.force-recompile" {
         kind: Flag,

@@ -16,24 +16,28 @@ pub(super) enum Portions {
         encoder: Box<dyn Encoder>,
         records: EncodedRecords,
     },
-    Rows,
+    Rows(Box<Container>),
 }
 
 impl Portions {
     pub(super) fn new(format: &Format, schema: &SchemaRef) -> Result<Self> {
         if let Some(container) = format.container() {
             container.check(schema)?;
-            return Ok(Self::Rows);
+            return Ok(Self::Rows(Box::new(container)));
         }
         Ok(Self::Lines {
-            encoder: format.encoder(schema)?,
+            encoder: format.delimited_encoder(schema, b"\n")?,
             records: EncodedRecords::default(),
         })
     }
 
     pub(super) fn portion(&mut self, batch: &Batch) -> Result<Portion> {
-        let Self::Lines { encoder, records } = self else {
-            return Ok(Portion::Rows(batch.data().clone()));
+        let (encoder, records) = match self {
+            Self::Lines { encoder, records } => (encoder, records),
+            Self::Rows(container) => {
+                container.check_rows(batch.data())?;
+                return Ok(Portion::Rows(batch.data().clone()));
+            }
         };
         records.clear();
         encoder.encode(batch, records)?;

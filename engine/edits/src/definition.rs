@@ -8,6 +8,8 @@ use std::sync::Arc;
 use arrow::datatypes::{DataType, Schema};
 use weir_common::key_group::hash_key;
 use weir_dataflow::schema::decode_schema;
+use weir_expr::coerce::KNOWN_AS;
+use weir_expr::functions::{NEGATE, without_wrapping};
 use weir_job::released::text::{decimal_type, field_position};
 use weir_proto::v1;
 use weir_proto::v1::expression_node::literal::Value;
@@ -39,6 +41,8 @@ pub(crate) struct Definition {
     pub doubt: Option<Doubt>,
     /// A digest of the types of its arithmetic since the last stage; 0 if there is none. Integers affect only its upper half.
     pub arithmetic: u64,
+    /// Counts its casts to strings of limited length since the last stage: in the lower half those that cut, in the upper one the implicit ones.
+    pub cuts: u64,
     /// The user-defined functions that it depends on.
     pub functions: Fingerprints,
     /// Its type, if it is a number. The nodes of operators do not name theirs.
@@ -121,7 +125,7 @@ impl Definition {
         }
     }
 
-    /// Notes an operation whose result wraps around or is rounded to fit this type.
+    /// Notes an operation whose result can overflow or is rounded to fit this type.
     pub fn note_arithmetic(&mut self, result: &DataType) {
         let width = result.primitive_width().unwrap_or(0);
         let operation = match result {
@@ -248,6 +252,10 @@ fn derived(operands: &[Definition], format: impl Fn(&[&str]) -> String) -> Defin
             .iter()
             .map(|operand| operand.arithmetic)
             .fold(0, u64::wrapping_add),
+        cuts: operands
+            .iter()
+            .map(|operand| operand.cuts)
+            .fold(0, u64::wrapping_add),
         functions: operands
             .iter()
             .flat_map(|operand| operand.functions.clone())
@@ -342,8 +350,9 @@ fn evaluate(expression: &v1::Expression, input: &[Definition]) -> Option<Definit
             Kind::InList(_) => call("IN", operands),
             Kind::Call(function) => {
                 let returned = type_at(function.r#type)?;
-                let mut result = function_call(&function.function, operands).of_type(returned);
-                if depends_on_type(&function.function, returned) {
+                let name = without_wrapping(&function.function);
+                let mut result = function_call(name, operands).of_type(returned);
+                if depends_on_type(name, returned) {
                     result.note_arithmetic(returned);
                 }
                 // The casts that make a division exact leave no other trace.
@@ -361,7 +370,7 @@ fn evaluate(expression: &v1::Expression, input: &[Definition]) -> Option<Definit
 /// Whether a wider result type can give another value.
 fn depends_on_type(function: &str, result: &DataType) -> bool {
     match function {
-        "__plus" | "__minus" | "__times" => true,
+        "__plus" | "__minus" | "__times" | NEGATE => true,
         "__divide" => !result.is_integer(),
         _ => function.eq_ignore_ascii_case("ABS") && result.is_integer(),
     }
@@ -412,6 +421,17 @@ fn case_of(case: &Case, operands: &[Definition]) -> Definition {
 }
 
 fn function_call(function: &str, operands: Vec<Definition>) -> Definition {
+    // The texts of earlier releases do not tell implicit casts from explicit ones.
+    let cut = if function == "__implicit_cast" {
+        1 << u32::BITS
+    } else {
+        1
+    };
+    let function = if weir_expr::cast::is_cast(function) {
+        "__cast"
+    } else {
+        function
+    };
     let plain = || {
         call(
             &function.trim_start_matches('_').to_uppercase(),
@@ -424,9 +444,13 @@ fn function_call(function: &str, operands: Vec<Definition>) -> Definition {
         ("__times", _) => infix("*", &operands),
         ("__divide", _) => infix("/", &operands),
         ("__concat", _) => infix("||", &operands),
+        (KNOWN_AS, [identity, ..]) => identity.clone(),
         ("ROW", _) => plain().with_fields(operands.clone()),
         ("__cast" | "__try_cast", [value, from, to, zone @ ..]) => Definition {
             literal: plain().literal,
+            cuts: value
+                .cuts
+                .wrapping_add(if has_length(to.text()) { cut } else { 0 }),
             ..cast(value, from.text(), to, zone)
         },
         ("__field", [row, name]) => match field_of(row, name.text()) {
@@ -438,6 +462,10 @@ fn function_call(function: &str, operands: Vec<Definition>) -> Definition {
         },
         _ => plain(),
     }
+}
+
+fn has_length(sql_type: &str) -> bool {
+    sql_type.contains("CHAR(") || sql_type.contains("BINARY(")
 }
 
 /// The source type is left out, so that a column can be widened.

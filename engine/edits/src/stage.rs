@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use arrow::datatypes::{DataType, FieldRef, Schema, SchemaRef};
-use weir_dataflow::Result;
 use weir_dataflow::agg::LAST_ROW;
+use weir_dataflow::{Result, postponed};
 use weir_layout::tables::PACKED_ROW;
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
@@ -111,7 +111,12 @@ impl Feed {
 }
 
 impl Input {
-    pub fn new(schema: SchemaRef, columns: Vec<Definition>, feeds: Vec<Feed>) -> Self {
+    pub fn new(schema: &Schema, mut columns: Vec<Definition>, mut feeds: Vec<Feed>) -> Self {
+        if postponed::width(schema) < schema.fields().len() {
+            columns.pop();
+            feeds.iter_mut().for_each(|feed| drop(feed.columns.pop()));
+        }
+        let schema = postponed::schema_without(schema);
         Self {
             fields: schema.fields().to_vec(),
             schema,
@@ -166,6 +171,7 @@ impl Input {
         let mut columns = self.columns.clone();
         for column in &mut columns {
             column.arithmetic = 0;
+            column.cuts = 0;
         }
         let Some(packed) = &self.packed else {
             return columns;
@@ -210,7 +216,7 @@ impl<'a> Stage<'a> {
             Kind::Source(source) => {
                 let schema = decode(&source.read_schema)?;
                 let columns = meaning::read_columns(&source.table, &schema);
-                inputs = vec![Input::new(schema, columns, Vec::new())];
+                inputs = vec![Input::new(&schema, columns, Vec::new())];
             }
             Kind::Sink(sink) => {
                 let fields = decode(&sink.schema)?.fields().to_vec();
@@ -252,7 +258,7 @@ impl<'a> Stage<'a> {
         columns
     }
 
-    /// An integer SUM is stored in 64 bits, but its result wraps around in the type of its argument.
+    /// An integer SUM is wide in the state, but its result must fit the type of its argument.
     fn note_sums(&self, output: &mut [Definition]) {
         let Some(input) = self.inputs.first() else {
             return;

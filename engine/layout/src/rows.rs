@@ -1,7 +1,5 @@
 //! Entries of one table as rows.
 
-use std::sync::Arc;
-
 use arrow::array::{ArrayRef, RecordBatch};
 use arrow::compute::concat_batches;
 use arrow::datatypes::{DataType, SchemaRef};
@@ -13,7 +11,7 @@ use weir_dataflow::schema::rows_of;
 use weir_proto::v1::{self, StateEncoding};
 
 use crate::columns::Growing;
-use crate::parts::{Piece, Table, behind_length, broken_entry, cut};
+use crate::parts::{Piece, Table, behind_length, cut, cut_value};
 
 /// Collects the entries of one table, and gives them as rows of [`Self::schema`].
 #[derive(Debug)]
@@ -79,8 +77,7 @@ impl RowReader {
         let Some(keys) = cut(&self.table.key, key)? else {
             return Ok(false);
         };
-        // The version in front of a value is one of the constants.
-        let values = cut(&self.table.value, value)?.ok_or_else(broken_entry)?;
+        let values = cut_value(&self.table.value, value)?;
         let pieces = self.table.key.iter().chain(&self.table.value);
         let mut rows = 1;
         for ((piece, bytes), filler) in pieces
@@ -170,8 +167,7 @@ fn filler(piece: &Piece, schema: &SchemaRef) -> Result<Filler> {
 pub(crate) fn read_stream(bytes: &[u8], schema: &SchemaRef) -> Result<Vec<RecordBatch>> {
     let mut batches = Vec::new();
     for batch in StreamReader::try_new(bytes, None)? {
-        let columns = batch?.columns().to_vec();
-        batches.push(RecordBatch::try_new(Arc::clone(schema), columns)?);
+        batches.push(weir_dataflow::postponed::restored(&batch?, schema)?);
     }
     Ok(batches)
 }

@@ -9,6 +9,7 @@ pub(crate) mod constant;
 pub(crate) mod determinism;
 pub(crate) mod error;
 pub(crate) mod expr;
+pub(crate) mod final_rows;
 pub(crate) mod fold;
 pub(crate) mod guard;
 pub(crate) mod inputs;
@@ -345,6 +346,11 @@ pub(crate) struct MatchValue {
     pub offset: u32,
     pub function: &'static str,
     pub column: Option<usize>,
+}
+
+impl MatchValue {
+    /// Starts the name of a column that is computed for a value.
+    pub const ARGUMENT: &str = "$argument";
 }
 
 /// Which rows around the current one a call with OVER sees.

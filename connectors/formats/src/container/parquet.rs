@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::sync::Arc;
 
+use arrow::array::RecordBatch;
 use arrow::datatypes::{DataType, Field, FieldRef, Fields, Schema, SchemaRef, TimeUnit};
 use parquet::arrow::arrow_reader::ArrowReaderMetadata;
 use parquet::arrow::arrow_writer::ArrowWriterOptions;
@@ -17,6 +18,7 @@ use super::parquet_reader::{FlinkZone, Reader, Selection, with_units};
 use super::parquet_writer::ParquetWriter;
 use super::{Rows, row_count, until_error};
 use crate::conform::{self, Purpose, Rules};
+use crate::scalar::Tolerance;
 
 /// A row group is complete when it is that large. Hadoop's default is 128 MB.
 const BLOCK_BYTES: u64 = 32 << 20;
@@ -55,7 +57,7 @@ impl ParquetFiles {
             is_utc: options.boolean(&key("utc-timezone"))?,
             rules: Rules {
                 purpose: Purpose::ReadParquet,
-                is_lossless: options.boolean(&key("lossless"))? == Some(true),
+                tolerance: Tolerance::read(options, prefix)?,
             },
             unit: unit.map(|unit| match unit {
                 "millis" => TimeUnit::Millisecond,
@@ -96,6 +98,16 @@ impl ParquetFiles {
         };
         let mut reader = Reader::new(selection, usize::try_from(skip).unwrap_or(usize::MAX))?;
         Ok(until_error(move || reader.next_rows()))
+    }
+
+    pub(super) fn check_rows(&self, rows: &RecordBatch) -> Result<()> {
+        if self.unit == Some(TimeUnit::Nanosecond) {
+            let schema = Schema::new(stored(rows.schema_ref().fields(), self.unit));
+            conform::batch(rows, &Arc::new(schema), Purpose::Write).map_err(|misfit| {
+                Error::Data(format!("cannot write a row in Parquet: {misfit}"))
+            })?;
+        }
+        Ok(())
     }
 
     pub(super) fn create(&self, file: File, schema: &SchemaRef) -> Result<Box<ParquetWriter>> {

@@ -1,11 +1,11 @@
 //! The options `csv.*`.
 
-use arrow::datatypes::{DataType, Field};
+use arrow::datatypes::{DataType, Field, Schema};
 use weir_connectors_api::OptionReader;
 use weir_dataflow::{Error, Result};
 
 use crate::parse::TimestampStandard;
-use crate::scalar::ScalarRules;
+use crate::scalar::{ScalarRules, Tolerance};
 
 /// Of reading and writing.
 #[derive(Debug, Clone)]
@@ -25,7 +25,7 @@ pub(crate) struct CsvOptions {
     pub ignore_first_line: bool,
     pub scientific_decimals: bool,
     pub timestamps: TimestampStandard,
-    pub lossless: bool,
+    pub tolerance: Tolerance,
 }
 
 impl CsvOptions {
@@ -62,7 +62,7 @@ impl CsvOptions {
             escape: ascii("escape-character")?,
             array_delimiter: options.raw_text(&array_key).unwrap_or(";").to_owned(),
             null_literal: options.raw_text(&key("null-literal")).map(str::to_owned),
-            lossless: flag("lossless")?.unwrap_or(false),
+            tolerance: Tolerance::read(options, prefix)?,
             allow_comments: flag("allow-comments")?.unwrap_or(false),
             ignore_parse_errors: flag("ignore-parse-errors")?.unwrap_or(false),
             ignore_first_line: options.boolean(&first_line)?.unwrap_or(false),
@@ -74,7 +74,7 @@ impl CsvOptions {
     pub(super) fn scalar_rules(&self) -> ScalarRules {
         ScalarRules {
             timestamps: self.timestamps,
-            lossless: self.lossless,
+            tolerance: self.tolerance,
             lenient_dates: true,
         }
     }
@@ -96,4 +96,16 @@ pub(super) fn check_type(field: &Field) -> Result<()> {
          contain only scalar types",
         field.name()
     )))
+}
+
+/// Whether an empty line is a row: the table has one column, and that column can take an empty field.
+pub(super) fn has_empty_rows(table: &Schema, options: &CsvOptions) -> bool {
+    let takes_empty = |field: &Field| {
+        let of = field.data_type();
+        of.is_string()
+            || of.is_binary()
+            || of.is_nested()
+            || options.null_literal.as_deref() == Some("")
+    };
+    !options.allow_comments && matches!(&table.fields()[..], [only] if takes_empty(only))
 }

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use arrow::datatypes::{DataType, Fields, Schema};
 use datafusion_physical_expr::PhysicalExpr;
 use datafusion_physical_expr::expressions::{
-    CaseExpr, CastExpr, Column, IsNotNullExpr, IsNullExpr, Literal, NegativeExpr,
+    CaseExpr, CastExpr, Column, IsNotNullExpr, IsNullExpr, Literal,
 };
 use weir_dataflow::schema::decode_schema;
 use weir_proto::v1::Expression;
 use weir_proto::v1::expression_node::{self as node, Kind, Unary};
 
-use super::{MAX_DEPTH, literal, malformed, operators, too_deep};
+use super::{MAX_DEPTH, edit, literal, malformed, operators, too_deep};
 use crate::error::Result;
 use crate::exec::{build, case};
 use crate::functions;
@@ -70,7 +70,7 @@ impl Reader<'_> {
                     data_type,
                 )?))
             }
-            Kind::Unary(operator) => unary(*operator, operands)?,
+            Kind::Unary(operator) => unary(*operator, operands, self.input)?,
             Kind::Binary(operator) => binary(*operator, operands, self.input)?,
             Kind::Case(stored) => case(stored, operands, self.input)?,
             Kind::InList(node::InList { negated }) => {
@@ -91,9 +91,12 @@ impl Reader<'_> {
 
     fn call(&self, call: &node::Call, arguments: Vec<Expr>) -> Result<Expr> {
         let name = &call.function;
+        let result = self.data_type(call.r#type)?.clone();
+        if name == edit::POSTPONED {
+            return Ok(build::postponed(arguments, result));
+        }
         let function = functions::find(name);
         let function = function.ok_or_else(|| malformed(format!("unknown function '{name}'")))?;
-        let result = self.data_type(call.r#type)?.clone();
         Ok(build::call(function, arguments, result))
     }
 
@@ -110,11 +113,11 @@ fn exactly<const N: usize>(operands: Vec<Expr>) -> Result<[Expr; N]> {
     operands.try_into().map_err(wrong)
 }
 
-fn unary(operator: i32, operands: Vec<Expr>) -> Result<Expr> {
+fn unary(operator: i32, operands: Vec<Expr>, input: &Schema) -> Result<Expr> {
     let [operand] = exactly(operands)?;
     Ok(match Unary::try_from(operator) {
         Ok(Unary::Not) => build::not(operand),
-        Ok(Unary::Negate) => Arc::new(NegativeExpr::new(operand)),
+        Ok(Unary::Negate) => build::negative(operand, input),
         Ok(Unary::IsNull) => Arc::new(IsNullExpr::new(operand)),
         Ok(Unary::IsNotNull) => Arc::new(IsNotNullExpr::new(operand)),
         Ok(Unary::Unspecified) | Err(_) => {

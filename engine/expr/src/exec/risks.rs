@@ -1,11 +1,11 @@
 //! The calls that a warning can name as failing on some rows. [`super::can_fail`] must err on the safe side, and this must not.
 
-use arrow::datatypes::DataType;
 use datafusion_common::ScalarValue;
 use datafusion_physical_expr::expressions::{BinaryExpr, CastExpr, Column};
 
 use super::build::{literal, literal_text};
 use super::{Expr, Kind, Node, can_fail, case, fallible, function_name};
+use crate::cast::is_cast;
 use crate::coerce::is_annotation;
 
 /// Why a call can fail.
@@ -77,20 +77,23 @@ fn risk(node: &Node) -> Option<Risk> {
         chosen.any(|argument| literal(argument).is_none())
     };
     let is_risky = match function.sql_name() {
-        "__cast" => return (strings(text(1)?) > strings(text(2)?)).then_some(Risk::Conversion),
+        name if is_cast(name) => {
+            return (strings(text(1)?) > strings(text(2)?)).then_some(Risk::Conversion);
+        }
         "__divide" | "MOD" => return Some(Risk::Division),
         "__json_objectagg" => return Some(Risk::ObjectKeys),
         "JSON_VALUE" | "JSON_QUERY" | "JSON_EXISTS" if says_error => {
             return Some(Risk::ErrorClause);
         }
-        "JSON_VALUE" => return (node.data_type != DataType::Utf8).then_some(Risk::Conversion),
+        // These fail only far outside the range of ordinary values.
+        "TIMESTAMPADD" | "TIMESTAMPDIFF" | "__difference" | "TO_TIMESTAMP_LTZ" => false,
         "JSON_ARRAY" | "__percentile" => false,
         "MAP" => varies(0, 2),
         "JSON_OBJECT" => varies(1, 2),
         "LPAD" | "RPAD" | "REPEAT" => varies(1, usize::MAX),
         "RAND_INTEGER" => varies(arguments.len().saturating_sub(1), 1),
         "STR_TO_MAP" => varies(1, 1),
-        "INSTR" | "__like" => varies(2, 1),
+        "__like" => varies(2, 1),
         _ => true,
     };
     is_risky.then_some(Risk::Argument)
@@ -105,7 +108,7 @@ fn strings(sql_type: &str) -> usize {
 /// Without the conversions around it.
 fn plain(mut expr: &Expr) -> &Expr {
     while (expr.downcast_ref::<CastExpr>().is_some()
-        || function_name(expr).is_some_and(|name| name == "__cast" || is_annotation(name)))
+        || function_name(expr).is_some_and(|name| is_cast(name) || is_annotation(name)))
         && let Some(inner) = expr.children().first()
     {
         expr = inner;

@@ -8,7 +8,9 @@ use datafusion_physical_expr::expressions::{
 
 use super::build::{literal, literal_text};
 use super::{Expr, Kind, Node};
+use crate::cast::is_cast;
 use crate::error::{SHOWN_CHARS, shortened};
+use crate::functions::{NEGATE, without_wrapping};
 
 /// Longer strings are cut off, so that the other operands still fit into the message.
 const LITERAL_CHARS: usize = 60;
@@ -21,24 +23,27 @@ pub(super) fn of_node(kind: Kind, operands: &[Expr]) -> String {
         }
         (Kind::Coalesce, _) => call("COALESCE", operands),
         (Kind::In, [value, items @ ..]) => format!("{} IN ({})", operand(value), list(items)),
-        (Kind::In | Kind::Branch, _) => list(operands),
+        (Kind::Postponed, [value, _]) => text(value),
+        (Kind::In | Kind::Branch | Kind::Postponed, _) => list(operands),
     };
     shortened(&text).into_owned()
 }
 
 fn call(name: &str, arguments: &[Expr]) -> String {
+    let name = without_wrapping(name);
     if let Some(symbol) = operator_of(name) {
         let count = if name == "__concat" { usize::MAX } else { 2 };
         return infix(symbol, &arguments[..count.min(arguments.len())]);
     }
     let name_of = |argument| literal_text(argument).unwrap_or_default();
     match (name, arguments) {
-        ("__cast" | "__legacy_cast", [value, _, to, ..]) => {
+        (_, [value, _, to, ..]) if is_cast(name) || name == "__legacy_cast" => {
             format!("CAST({} AS {})", text(value), name_of(to))
         }
         ("__try_cast", [value, _, to, ..]) => {
             format!("TRY_CAST({} AS {})", text(value), name_of(to))
         }
+        (NEGATE, [value]) => format!("-{}", operand(value)),
         ("__field", [row, path @ ..]) => {
             let path: Vec<&str> = path.iter().map(name_of).collect();
             format!("{}.{}", operand(row), path.join("."))
@@ -61,7 +66,7 @@ fn call(name: &str, arguments: &[Expr]) -> String {
 }
 
 fn operator_of(function: &str) -> Option<&'static str> {
-    Some(match function {
+    Some(match without_wrapping(function) {
         "__plus" => "+",
         "__minus" => "-",
         "__times" => "*",

@@ -4,6 +4,7 @@ mod arithmetic;
 mod array;
 mod call;
 mod cast;
+mod charset;
 mod clock;
 mod collected;
 mod collection;
@@ -14,6 +15,7 @@ mod format;
 mod function;
 mod hash;
 mod inet;
+mod integers;
 mod json;
 mod json_build;
 mod json_documents;
@@ -21,6 +23,7 @@ mod json_write;
 mod like;
 mod math;
 mod params;
+mod parsed;
 mod printf;
 mod random;
 mod regex;
@@ -41,9 +44,11 @@ use std::sync::{Arc, LazyLock};
 use datafusion_expr::ScalarUDF;
 
 pub(crate) use arithmetic::is_native;
-pub use clock::{set_processing_time, set_watermark};
+pub use clock::{set_processing_time, set_query_time, set_watermark};
 pub use function::Function;
+pub use integers::{NEGATE, WRAPPING, without_wrapping};
 pub(crate) use params::Argument;
+pub use parsed::{check_constants, rejects_rows};
 pub(crate) use random::Sequence;
 
 static ALL: LazyLock<Vec<Arc<ScalarUDF>>> = LazyLock::new(|| {
@@ -51,6 +56,7 @@ static ALL: LazyLock<Vec<Arc<ScalarUDF>>> = LazyLock::new(|| {
         arithmetic::functions(),
         array::functions(),
         cast::functions(),
+        charset::functions(),
         clock::functions(),
         collected::functions(),
         collection::functions(),
@@ -58,6 +64,7 @@ static ALL: LazyLock<Vec<Arc<ScalarUDF>>> = LazyLock::new(|| {
         format::functions(),
         hash::functions(),
         inet::functions(),
+        integers::functions(),
         json::functions(),
         json_build::functions(),
         like::functions(),

@@ -209,7 +209,7 @@ pub fn running_calls(spec: &v1::OverAggregate) -> Vec<v1::AggregateCall> {
     as_aggregates(&spec.calls)
 }
 
-/// Ranks are counts: rows that sort the same share the count of the last of them, in Flink, too.
+/// Ranks follow from the number of rows so far.
 fn as_aggregates(calls: &[v1::OverCall]) -> Vec<v1::AggregateCall> {
     let calls = calls.iter().map(|over| {
         let mut call = over.call.clone().unwrap_or_default();
@@ -264,6 +264,9 @@ pub fn stored_calls(
         | CallPlan::Python(main)
         | CallPlan::Values(main)
         | CallPlan::Multiset { bag: main, .. }
+        | CallPlan::Unread(main)
+        | CallPlan::Variance(_, main)
+        | CallPlan::VarianceOfSums { squares: main, .. }
         | CallPlan::SquaredDistances(main)) = call;
         let main = &calls.aggregates.parts.primitives[*main];
         if has(main)? {
@@ -278,6 +281,11 @@ pub fn stored_calls(
         Ok(match call {
             _ if has_seen_values => Stored::Mixed,
             CallPlan::Avg { .. } | CallPlan::SquaredDistances(_) if has_count => Stored::Mixed,
+            CallPlan::VarianceOfSums { sum, .. }
+                if has(&calls.aggregates.parts.primitives[*sum])? =>
+            {
+                Stored::Mixed
+            }
             CallPlan::Sum { .. } if has_count => Stored::Zero,
             _ if main.kind == PrimitiveKind::Count => Stored::Zero,
             _ => Stored::Nothing,

@@ -6,6 +6,7 @@
 use weir_dataflow::{Batch, Result};
 
 use super::GroupAggregate;
+use crate::accumulator::Overflows;
 use crate::state::{Context, rows_of};
 
 impl<const EVERY_CHANGE: bool> GroupAggregate<EVERY_CHANGE> {
@@ -27,7 +28,8 @@ impl<const EVERY_CHANGE: bool> GroupAggregate<EVERY_CHANGE> {
         if !self.store.add_empty(self.keys.slots[0]) {
             return Ok(());
         }
-        let row = rows_of(&self.output, self.results(&self.keys.slots)?, 1)?;
+        let results = self.results(&self.keys.slots, &mut Overflows::new())?;
+        let row = rows_of(&self.output, results, 1)?;
         context.out.emit(Batch::inserts(row))
     }
 }

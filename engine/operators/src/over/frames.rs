@@ -12,7 +12,7 @@ use weir_layout::tables::Aggregates;
 use weir_proto::v1;
 
 use super::steps::Steps;
-use crate::accumulator::{Accumulators, AggregatePlan, results};
+use crate::accumulator::{Accumulators, AggregatePlan, Overflows, results};
 use crate::rank::order::comparable;
 use crate::state::rows_of;
 
@@ -43,7 +43,7 @@ enum Found {
     Last(Picked),
     /// MIN or MAX of a sliding frame: the value that has this order relative to the others.
     Extreme(Picked, Ordering),
-    /// LAG: so many rows in front of the last row of the same time, as Flink has it. Only rows that pass the filter count.
+    /// LAG: so many rows in front of the current one. Only rows that pass the filter count.
     Lag {
         value: usize,
         filter: Option<usize>,
@@ -63,8 +63,8 @@ pub(crate) struct Sorted {
     pub rows: RecordBatch,
     /// For each new row: the start and the exclusive end of its frame. Neither decreases within a partition.
     pub frames: Vec<(u32, u32)>,
-    /// For each new row: the first row of its partition, and the last one that sorts the same.
-    pub peers: Vec<(u32, u32)>,
+    /// For each new row: the first row of its partition, and its own place.
+    pub positions: Vec<(u32, u32)>,
     /// For each partition: the new rows in their order.
     pub partitions: Vec<Vec<u32>>,
 }
@@ -121,12 +121,17 @@ impl FrameCalls {
     }
 
     /// The calls' results for the rows that have frames; `arguments` are these rows.
-    pub fn results(&self, sorted: &Sorted, arguments: &RecordBatch) -> Result<Vec<ArrayRef>> {
+    pub fn results(
+        &self,
+        sorted: &Sorted,
+        arguments: &RecordBatch,
+        overflows: &mut Overflows,
+    ) -> Result<Vec<ArrayRef>> {
         let mut aggregates = match &self.plan {
             Some(plan) if self.evaluation == Evaluation::Recompute => {
-                recompute(plan, sorted)?.into_iter()
+                recompute(plan, sorted, overflows)?.into_iter()
             }
-            Some(plan) => slide(plan, sorted)?.into_iter(),
+            Some(plan) => results(plan, &slide(plan, sorted)?, overflows)?.into_iter(),
             None => Vec::new().into_iter(),
         };
         let mut out = Vec::with_capacity(self.found.len());
@@ -155,7 +160,7 @@ impl FrameCalls {
     }
 }
 
-/// Slides over the frames: rows that enter are added, rows that leave are taken back.
+/// Slides over the frames: rows that enter are added, rows that leave are taken back. Returns partial results.
 fn slide(plan: &AggregatePlan, sorted: &Sorted) -> Result<Vec<ArrayRef>> {
     let (mut rows, mut signs, mut slots) = (Vec::new(), Vec::new(), Vec::new());
     // The last step of each new row's frame.
@@ -189,18 +194,20 @@ fn slide(plan: &AggregatePlan, sorted: &Sorted) -> Result<Vec<ArrayRef>> {
     accumulators.grow(sorted.partitions.len());
     let prepared = accumulators.prepare(plan, &rows, Some(&signs), &slots)?;
     let partials = accumulators.scan(plan, &rows, &prepared, &slots)?;
-    results(
-        plan,
-        &take_arrays(&partials, &UInt32Array::from(ends), None)?,
-    )
+    Ok(take_arrays(&partials, &UInt32Array::from(ends), None)?)
 }
 
 /// Aggregates each distinct frame by itself, about a batch of rows at a time.
-fn recompute(plan: &AggregatePlan, sorted: &Sorted) -> Result<Vec<ArrayRef>> {
+fn recompute(
+    plan: &AggregatePlan,
+    sorted: &Sorted,
+    overflows: &mut Overflows,
+) -> Result<Vec<ArrayRef>> {
     let mut distinct = sorted.frames.clone();
     distinct.dedup();
     let mut parts: Vec<Vec<ArrayRef>> = vec![Vec::new(); plan.outputs.len()];
     let mut frames = distinct.iter().peekable();
+    let (mut done, mut of_frames) = (0, Overflows::new());
     while frames.peek().is_some() {
         let (mut rows, mut slots, mut count) = (Vec::new(), Vec::new(), 0);
         while rows.len() < BATCH_ROWS
@@ -216,13 +223,23 @@ fn recompute(plan: &AggregatePlan, sorted: &Sorted) -> Result<Vec<ArrayRef>> {
         let prepared = accumulators.prepare(plan, &rows, None, &slots)?;
         accumulators.apply(plan, &rows, &prepared, &slots)?;
         let partials = accumulators.partials(&(0..count).collect::<Vec<_>>())?;
-        for (parts, result) in parts.iter_mut().zip(results(plan, &partials)?) {
+        let mut own = Overflows::new();
+        for (parts, result) in parts.iter_mut().zip(results(plan, &partials, &mut own)?) {
             parts.push(result);
         }
+        of_frames.extend(own.into_iter().map(|(frame, error)| (done + frame, error)));
+        done += count as usize;
     }
     let runs = sorted.frames.chunk_by(|a, b| a == b).zip(0u32..);
     let places = runs.flat_map(|(same, place)| std::iter::repeat_n(place, same.len()));
     let places = UInt32Array::from(places.collect::<Vec<_>>());
+    for (row, frame) in places.values().iter().enumerate() {
+        overflows.extend(
+            of_frames
+                .get(&(*frame as usize))
+                .map(|error| (row, error.clone())),
+        );
+    }
     let spread = |parts: &Vec<ArrayRef>| {
         let parts: Vec<&dyn Array> = parts.iter().map(AsRef::as_ref).collect();
         Ok(take(&concat(&parts)?, &places, None)?)
@@ -300,8 +317,8 @@ impl Sorted {
         let steps = Steps::new(&self.rows, filter);
         let offset = -i64::try_from(offset).unwrap_or(i64::MAX);
         let target =
-            |(start, last): &(u32, u32)| steps.from(*last, offset).filter(|row| row >= start);
-        let rows: UInt32Array = self.peers.iter().map(target).collect();
+            |(start, own): &(u32, u32)| steps.from(*own, offset).filter(|row| row >= start);
+        let rows: UInt32Array = self.positions.iter().map(target).collect();
         let lagged = take(self.rows.column(value), &rows, None)?;
         let Some(default) = default else {
             return Ok(lagged);

@@ -8,7 +8,7 @@ use weir_proto::v1::operator::Kind;
 use weir_proto::v1::window_aggregate::Phase;
 
 use super::identity::meaning;
-use super::{Lowering, encode, exchange, time_zone, window_spec};
+use super::{Lowering, encode, exchange, holds_output, time_zone, window_spec};
 use crate::error::{Result, SqlError};
 use crate::rel::operator::{Node, NodeId};
 use crate::rel::{Aggregate, Column, Rel, RelRef, WindowProperty, WindowSource, keys, row_schema};
@@ -40,7 +40,9 @@ impl Lowering<'_> {
             ..Default::default()
         };
         match window {
-            WindowSource::Assign(window) => aggregate.window = Some(window_spec(window)),
+            WindowSource::Assign(window) => {
+                aggregate.window = Some(window_spec(self.context, window))
+            }
             WindowSource::Attached { start, end } => {
                 aggregate.window_start_column = Some(encode::index(*start));
                 aggregate.window_end_column = Some(encode::index(*end));
@@ -86,6 +88,7 @@ impl Lowering<'_> {
             row_key: row_key.map(|key| v1::RowKey {
                 columns: encode::indexes(&key),
             }),
+            holds_output: holds_output(rel),
             ..Default::default()
         };
         let meaning = meaning::group_aggregate(keys, aggregates, &input.columns);
@@ -98,6 +101,7 @@ impl Lowering<'_> {
             && !aggregates.is_empty()
             && !input.updating
             && !may_check_keys
+            && !has_exact_variance(aggregates, input)
             && aggregates
                 .iter()
                 .all(|call| !call.distinct && call.function != agg::PYTHON);
@@ -107,6 +111,7 @@ impl Lowering<'_> {
         {
             let mut local = aggregate.clone();
             local.phase = Phase::Local.into();
+            local.holds_output = false;
             let kind = Kind::GroupAggregate(local);
             inputs = self.local_phase(input, kind, &schema, &meaning, &inputs);
             aggregate.phase = Phase::Global.into();
@@ -150,10 +155,26 @@ fn local_schema(
 ) -> Option<arrow::datatypes::Schema> {
     let assigns = matches!(window, WindowSource::Assign(_));
     let fires = aggregate.firing.is_some();
-    if !assigns || fires || input.updating || calls.iter().any(|call| call.distinct) {
+    let needs_rows = calls.iter().any(|call| call.distinct) || has_exact_variance(calls, input);
+    if !assigns || fires || input.updating || needs_rows {
         return None;
     }
     agg::local_output_schema(aggregate, &row_schema(&input.columns)).ok()
+}
+
+/// The partial results between two phases would round the variance of integers and decimals.
+fn has_exact_variance(calls: &[Aggregate], input: &Rel) -> bool {
+    let is_exact = |at: &usize| {
+        !input.columns[*at]
+            .field
+            .logical_type
+            .to_arrow()
+            .is_floating()
+    };
+    let mut variances = calls
+        .iter()
+        .filter(|call| call.function == agg::SQUARED_DISTANCES);
+    variances.any(|call| call.arguments.iter().any(is_exact))
 }
 
 fn calls(aggregates: &[Aggregate], out: &[Column]) -> Vec<v1::AggregateCall> {

@@ -9,6 +9,7 @@ use datafusion_common::ScalarValue;
 use datafusion_common::metadata::FieldMetadata;
 use datafusion_common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
 use datafusion_expr::{BinaryExpr, Case, Expr, Operator};
+use weir_expr::cast;
 
 use super::expr::{conjunction, conjuncts, is_cheap};
 use super::inputs::{all_inputs, replace_inputs};
@@ -42,7 +43,9 @@ pub(crate) fn can_fail(expr: &Expr) -> bool {
             }
             Expr::ScalarFunction(call) => match (call.func.name(), call.args.as_slice()) {
                 ("__divide" | "MOD", [_, divisor, ..]) => varies(divisor),
-                ("__cast", [_, from, to, ..]) => names_text_type(from) && !names_text_type(to),
+                (name, [_, from, to, ..]) if cast::is_cast(name) => {
+                    cast::can_fail(name, literal_text(from), literal_text(to))
+                }
                 (name, _) => FALLIBLE.contains(&name) || python::as_call(node).is_some(),
             },
             _ => false,
@@ -51,9 +54,27 @@ pub(crate) fn can_fail(expr: &Expr) -> bool {
     found.unwrap_or(true)
 }
 
-fn names_text_type(argument: &Expr) -> bool {
-    matches!(argument, Expr::Literal(ScalarValue::Utf8(Some(name)), _)
-        if name.contains("CHAR") || name.contains("STRING"))
+/// Whether an expression has arithmetic whose result may not fit. That is so rare that it can still serve as a guard.
+fn can_overflow(expr: &Expr) -> bool {
+    expr.exists(|node| Ok(is_arithmetic(node))).unwrap_or(true)
+}
+
+/// Whether the node itself fails by an overflow, and in no other way.
+pub(super) fn is_arithmetic(node: &Expr) -> bool {
+    match node {
+        Expr::BinaryExpr(BinaryExpr { op, .. }) => {
+            matches!(op, Operator::Plus | Operator::Minus | Operator::Multiply)
+        }
+        Expr::Negative(_) => true,
+        Expr::ScalarFunction(call) => {
+            ["__plus", "__minus", "__times", "ABS", "ROUND"].contains(&call.name())
+        }
+        _ => false,
+    }
+}
+
+fn literal_text(argument: &Expr) -> Option<&str> {
+    argument.as_literal()?.try_as_str()?
 }
 
 /// `CASE WHEN guard THEN then ELSE otherwise END`, marked as a copy.
@@ -129,7 +150,7 @@ pub(crate) fn split(
             kept.push(condition);
             continue;
         };
-        if !can_fail(plain) {
+        if !needs_guard(plain) && !can_overflow(plain) {
             moved.push(rewritten);
             continue;
         }
@@ -144,6 +165,14 @@ pub(crate) fn split(
         });
     }
     (moved, kept)
+}
+
+/// Whether guards are copied to an expression. Unlike [`can_fail`], this does not affect the shape of a plan.
+pub(crate) fn needs_guard(expr: &Expr) -> bool {
+    let rejects = |node: &Expr| {
+        Ok(matches!(node, Expr::ScalarFunction(call) if weir_expr::functions::rejects_rows(call)))
+    };
+    can_fail(expr) || expr.exists(rejects).unwrap_or(true)
 }
 
 /// [`split`] for a projection. A condition on a computed column stays, so that the column is not computed twice.
