@@ -501,6 +501,7 @@ fn a_deduplication_keeps_rows_or_only_their_keys() {
             keep_last,
             emit_update_before: true,
             state_ttl_ms: 0,
+            holds_output: false,
         }),
         output: input.clone(),
         inputs: vec![input.clone()],

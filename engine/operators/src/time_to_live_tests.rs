@@ -38,6 +38,7 @@ fn deduplicate(time_column: Option<u32>, keep_last: bool) -> Kind {
         keep_last,
         emit_update_before: true,
         state_ttl_ms: TTL_MS,
+        holds_output: false,
     })
 }
 

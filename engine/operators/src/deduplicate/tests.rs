@@ -19,6 +19,7 @@ fn spec(keep_last: bool, by_time: bool) -> v1::Deduplicate {
         keep_last,
         emit_update_before: true,
         state_ttl_ms: 0,
+        holds_output: false,
     }
 }
 

@@ -31,6 +31,7 @@ fn spec(start: u64, end: u64, output_rank: bool, retracts: bool) -> v1::Rank {
         state_ttl_ms: 0,
         upsert_key: None,
         ends_output: false,
+        holds_output: false,
     }
 }
 
