@@ -159,17 +159,16 @@ fn values_that_change_between_a_row_and_its_retraction_are_told() {
     );
 }
 
-/// Plans a statement with the default settings, beside more tables.
-fn plan(statement: &str) -> Result<String, String> {
+/// A session with the default settings and more tables.
+fn with_changelogs() -> Session {
     let kafka = "'connector' = 'kafka', 'topic' = 't', 'properties.bootstrap.servers' = 'b:1', 'scan.startup.mode' = 'earliest-offset', 'format' = 'debezium-json'";
-    let mut session = crate::plans::session(&format!(
+    crate::plans::session(&format!(
         "{TABLES}
         CREATE TABLE stamped (id INT, page STRING, seen AS NOW(), p AS PROCTIME(), topic STRING METADATA VIRTUAL,
           `offset` BIGINT METADATA VIRTUAL, PRIMARY KEY (id) NOT ENFORCED) WITH ({kafka});
         CREATE TABLE log (page STRING, n BIGINT, at STRING) WITH ({kafka});
         CREATE TABLE shown (id INT, u STRING) WITH ('connector' = 'print');"
-    ));
-    crate::plans::run(&mut session, &format!("EXPLAIN {statement}"))
+    ))
 }
 
 #[test]
@@ -184,7 +183,7 @@ fn a_retraction_that_would_miss_its_row_is_refused() {
         "SELECT a.id FROM changes a LEFT JOIN clicks b ON a.id = b.id AND a.id + b.id > RAND()",
         "INSERT INTO by_page SELECT UUID(), COUNT(*), 'x' FROM clicks GROUP BY page",
     ] {
-        let error = plan(query).unwrap_err();
+        let error = crate::plans::run(&mut with_changelogs(), query).unwrap_err();
         assert!(
             error.contains("retraction") && error.contains("'IGNORE'"),
             "{query}: {error}"
@@ -218,7 +217,8 @@ fn rows_are_stored_only_if_their_retractions_need_them() {
         // The match may be gone when the row is deleted.
         (looked_up("INNER"), true),
     ] {
-        let text = plan(&statement).unwrap();
+        let text = crate::plans::explain(&mut with_changelogs(), &statement);
+        assert!(text.contains("Sink"), "{text}");
         assert_eq!(text.contains("ChangelogNormalize"), is_stored, "{text}");
     }
 }

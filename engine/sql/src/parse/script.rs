@@ -129,11 +129,11 @@ fn tokenize(text: &str, parameters: Option<&Parameters>) -> Result<Vec<TokenWith
     let mut patterns = match_recognize::patterns(&tokens).into_iter().peekable();
     for (index, token) in tokens.iter().enumerate() {
         while patterns.next_if(|pattern| pattern.end <= index).is_some() {}
-        if !patterns
+        let is_in_pattern = patterns
             .peek()
-            .is_some_and(|pattern| pattern.contains(&index))
-            && !(token.token == Token::LBrace && escapes::begins(&tokens[index..]))
-        {
+            .is_some_and(|pattern| pattern.contains(&index));
+        let is_escape = token.token == Token::LBrace && escapes::begins(&tokens[index..]);
+        if !is_in_pattern && !is_escape {
             check_token(token)?;
         }
         operators = match &token.token {
