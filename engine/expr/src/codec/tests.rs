@@ -10,6 +10,7 @@ use datafusion_physical_expr::expressions::{
 use weir_proto::v1::expression_node::Kind;
 
 use super::*;
+use crate::coerce::KNOWN_AS;
 use crate::functions;
 
 type Expr = Arc<dyn PhysicalExpr>;
@@ -51,7 +52,11 @@ fn decode_error(expr: &Expr, damage: impl FnOnce(&mut v1::Expression)) -> String
 
 #[test]
 fn every_function_round_trips() {
-    for function in functions::all() {
+    // That one is replaced by its value.
+    for function in functions::all()
+        .iter()
+        .filter(|function| function.name() != KNOWN_AS)
+    {
         let stored = encode(&call(function.name(), vec![a()], DataType::Int32), "").unwrap();
         let decoded = decode(&stored, &input()).unwrap();
         assert_eq!(crate::exec::function_name(&decoded), Some(function.name()));
@@ -62,12 +67,14 @@ fn every_function_round_trips() {
 #[test]
 fn every_kind_of_node_round_trips() {
     let is_one = binary(a(), Operator::Eq, lit(1));
-    let difference = binary(a(), Operator::Minus, lit(2));
+    // The arithmetic of integers is decoded as calls.
+    let double: Expr = Arc::new(CastExpr::new(a(), DataType::Float64, None));
+    let difference = binary(Arc::clone(&double), Operator::Minus, lit(2.0));
     for expr in [
-        binary(Arc::clone(&difference), Operator::Minus, lit(3)),
-        binary(lit(3), Operator::Minus, difference),
+        binary(Arc::clone(&difference), Operator::Minus, lit(3.0)),
+        binary(lit(3.0), Operator::Minus, difference),
         Arc::new(NotExpr::new(Arc::clone(&is_one))),
-        negative(a(), &input()).unwrap(),
+        negative(double, &input()).unwrap(),
         is_null(a()).unwrap(),
         is_not_null(a()).unwrap(),
         case(None, vec![(is_one, lit(2))], Some(lit(3))).unwrap(),

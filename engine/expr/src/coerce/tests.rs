@@ -58,14 +58,6 @@ fn operators_as_in_flink() {
             T::Decimal(23, 3),
         ),
         (1.into(), Plus, 2i64.into(), "3", T::BigInt),
-        (i32::MAX.into(), Plus, 1.into(), "-2147483648", T::Int),
-        (
-            i64::MAX.into(),
-            Plus,
-            1.into(),
-            "-9223372036854775808",
-            T::BigInt,
-        ),
         (7.into(), Divide, 2.into(), "3", T::Int),
         (7.into(), Divide, 2.0.into(), "3.5", T::Double),
         (7i64.into(), Modulo, 4.into(), "3", T::Int),
@@ -109,6 +101,10 @@ fn operators_as_in_flink() {
         let shown = format!("{:?} {op} {:?}", left.value, right.value);
         let found = operator(left, op, right);
         assert_eq!(found, Ok((expected.to_owned(), logical_type)), "{shown}");
+    }
+    for largest in [i32::MAX.into(), i64::MAX.into()] {
+        let error = operator(largest, Plus, 1.into()).unwrap_err();
+        assert!(error.contains("the result overflows"), "{error}");
     }
     assert!(operator("5".into(), Eq, 5.into()).is_err());
     assert!(operator(date("2020-01-01"), Eq, ts("2020-01-01 00:00:00")).is_err());

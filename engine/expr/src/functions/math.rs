@@ -428,7 +428,11 @@ mod tests {
             ("ROUND", args![i32::MAX, -1], "ERROR"),
             ("ROUND", args![i64::MAX, -1], "ERROR"),
             ("ROUND", args![125, i32::MIN], "0"),
-            ("ROUND", args![dec("99.9", 3, 1), 0], "ERROR"),
+            (
+                "ROUND",
+                args![of(&"9".repeat(38), T::Decimal(38, 0)), fixed(-1)],
+                "ERROR",
+            ),
             ("ROUND", args![1.26e25, -24], "1.3E25"),
             ("ROUND", args![1.26e-25, 26], "1.3E-25"),
             ("ROUND", args![f64::NAN, 1], "NaN"),
