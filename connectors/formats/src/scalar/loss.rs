@@ -53,8 +53,8 @@ pub(super) fn find(values: &Values, text: &str, rules: ScalarRules) -> Option<Mi
         | Values::Int64(_)
         | Values::YearMonth(_)
         | Values::DayTime(_) => lost_prefix(text),
-        Values::Float32(_) => float_loss(text, fits::<f32>(text, f32::DIGITS)),
-        Values::Float64(_) => float_loss(text, fits_double(text)),
+        Values::Float32(_) => float_loss::<f32>(text, fits::<f32>(text, f32::DIGITS)),
+        Values::Float64(_) => float_loss::<f64>(text, fits_double(text)),
         Values::Decimal(_, precision, scale) => {
             match convert::decimal(text, *precision, *scale, Rounding::Exact) {
                 Ok(_) => lost_prefix(text),
@@ -77,11 +77,11 @@ fn lost_prefix(number: &str) -> Option<Mismatch> {
     matches!(unsigned, [b'+' | b'0', b'0'..=b'9', ..]).then_some(Mismatch::Prefix)
 }
 
-fn float_loss(text: &str, is_exact: bool) -> Option<Mismatch> {
+fn float_loss<F: FromStr + Into<f64> + Copy>(text: &str, is_exact: bool) -> Option<Mismatch> {
     if is_exact {
         lost_prefix(text)
     } else {
-        convert::float::<f64>(text).ok().and(Some(Mismatch::Digits))
+        convert::float::<F>(text).ok().and(Some(Mismatch::Digits))
     }
 }
 
