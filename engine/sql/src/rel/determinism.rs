@@ -250,10 +250,15 @@ fn volatile(name: &str, expr: &Expr, columns: &[Column]) -> Option<Finding> {
         Ok(matches!(node, Expr::ScalarFunction(call)
             if call.name() == "UNIX_TIMESTAMP" && call.args.is_empty()))
     };
+    let sign = if matches!(name, "WHERE" | "ON") {
+        ""
+    } else {
+        " ="
+    };
     (expr.is_volatile() || expr.exists(is_clock).unwrap_or(true)).then(|| Finding {
         cause: Cause::Function,
         advice: format!(
-            "{name} = {} is non-deterministic, so a retraction may not match the original row; \
+            "{name}{sign} {} is non-deterministic, so a retraction may not match the original row; \
              compute it before the operation that produces updates, or use it only in the outermost SELECT \
              list, beside a unique key such as a table's PRIMARY KEY",
             text::expr(expr, columns)
