@@ -285,7 +285,7 @@ fn read(graph: &JobGraph) -> Option<Vec<(RowKind, Row)>> {
 fn a_changed_option_of_a_file_source_is_exact_only_with_the_same_rows() {
     const FILES: [(&str, &str); 3] = [
         ("csv", "1,Köln\n2,\"a|b\"\n3,true\n4,1\n5,\"7 s\"\n"),
-        ("json", "{\"n\": 1, \"s\": \"Köln\"}\n{\"n\": 2.5}\n"),
+        ("json", "{\"n\": 1, \"s\": \"Köln\"}\n{\"n\": 2.0}\n"),
         (
             "debezium-json",
             "{\"op\": \"c\", \"after\": {\"n\": 1, \"s\": \"Köln\"}}\n",
