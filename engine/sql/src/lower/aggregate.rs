@@ -101,7 +101,6 @@ impl Lowering<'_> {
             && !aggregates.is_empty()
             && !input.updating
             && !may_check_keys
-            && !has_exact_variance(aggregates, input)
             && aggregates
                 .iter()
                 .all(|call| !call.distinct && call.function != agg::PYTHON);
@@ -155,26 +154,10 @@ fn local_schema(
 ) -> Option<arrow::datatypes::Schema> {
     let assigns = matches!(window, WindowSource::Assign(_));
     let fires = aggregate.firing.is_some();
-    let needs_rows = calls.iter().any(|call| call.distinct) || has_exact_variance(calls, input);
-    if !assigns || fires || input.updating || needs_rows {
+    if !assigns || fires || input.updating || calls.iter().any(|call| call.distinct) {
         return None;
     }
     agg::local_output_schema(aggregate, &row_schema(&input.columns)).ok()
-}
-
-/// The partial results between two phases would round the variance of integers and decimals.
-fn has_exact_variance(calls: &[Aggregate], input: &Rel) -> bool {
-    let is_exact = |at: &usize| {
-        !input.columns[*at]
-            .field
-            .logical_type
-            .to_arrow()
-            .is_floating()
-    };
-    let mut variances = calls
-        .iter()
-        .filter(|call| call.function == agg::SQUARED_DISTANCES);
-    variances.any(|call| call.arguments.iter().any(is_exact))
 }
 
 fn calls(aggregates: &[Aggregate], out: &[Column]) -> Vec<v1::AggregateCall> {
