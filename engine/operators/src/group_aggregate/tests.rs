@@ -177,15 +177,15 @@ fn without_keys_there_is_one_group() {
 fn numbers_are_those_of_flink() {
     let mut harness = open(&spec(&["SUM 1", "AVG 1", "AVG 4", "SUM 4"], false));
     let rows = format!(
-        "1 {} x true 1.00\n1 2 x true 0.01\n1 null x true 0.01",
+        "1 {} x true 1.00\n1 -2 x true 0.01\n1 null x true 0.01",
         i64::MAX
     );
     assert_eq!(
         push(&mut harness, &rows),
         [format!(
             "+I 1 {} {} 0.340000 1.02",
-            i64::MIN + 1,
-            (i64::MIN + 1) / 2
+            i64::MAX - 2,
+            (i64::MAX - 2) / 2
         )]
     );
     assert_eq!(
