@@ -104,6 +104,18 @@ const OF_VERSION_3: &[(&str, &str)] = &[
 /// Cases whose plans have job graph version 4.
 const OF_VERSION_4: &[(&str, &str)] = &[("joins", "by_primary_key")];
 
+/// Cases with state or operators that need job graph version 5. Their fixtures form the group `exact`.
+const OF_VERSION_5: &[(&str, &str)] = &[
+    ("floating_point", "retracted_sums"),
+    ("lookup_joins", "updates_without_keys_left"),
+    ("match_recognize", "arguments_of_other_variables"),
+    (
+        "overflow",
+        "variances_retracted variances_running wide_session wide_window",
+    ),
+    ("subquery_over_no_rows", "uncorrelated_refilled"),
+];
+
 /// Cases with VARIANT values in their state.
 const WITH_VARIANT: &[(&str, &str)] = &[("variant", "aggregates group_key join top_n_of_updates")];
 
@@ -200,9 +212,13 @@ fn savepoints() {
 #[test]
 #[ignore = "writes fixtures"]
 fn ttl_savepoints() {
-    let mut cases = released_cases(WITH_TTL);
+    store_group("ttl", WITH_TTL);
+}
+
+fn store_group(group: &str, listed: &[(&str, &str)]) {
+    let mut cases = released_cases(listed);
     for (name, _) in &mut cases {
-        *name = format!("sql/ttl/{}", name["sql/".len()..].replace('/', "-"));
+        *name = format!("sql/{group}/{}", name["sql/".len()..].replace('/', "-"));
     }
     store_savepoints(cases);
 }
@@ -217,6 +233,12 @@ fn version_3_savepoints() {
 #[ignore = "writes fixtures"]
 fn version_4_savepoints() {
     store_savepoints(released_cases(OF_VERSION_4));
+}
+
+#[test]
+#[ignore = "writes fixtures"]
+fn version_5_savepoints() {
+    store_group("exact", OF_VERSION_5);
 }
 
 #[test]

@@ -58,8 +58,8 @@ macro_rules! groups {
 
 groups! {
     stateless: batch changelog_functions expressions functions lookup_joins unnest;
-    stateful: aggregates changelog_modes changelog_normalize deduplication interval_joins
-        joins match_recognize multi_joins over queries ranks set_operations state sums
+    stateful: aggregates changelog_modes changelog_normalize deduplication exact
+        interval_joins joins match_recognize multi_joins over queries ranks set_operations state sums
         temporal_joins ttl variant windows;
 }
 
