@@ -1,8 +1,8 @@
-//! A savepoint from the middle of a batch job whose operators replace earlier results.
+//! A savepoint from the middle of a batch job whose results are not known until its input ends.
 
 use std::path::Path;
 
-use crate::compatibility::release::{copy, fixtures, read, write};
+use crate::compatibility::release::{copy, fixtures, read, write, write_lines};
 use crate::compatibility::site::{OUTPUT, Site, parallel, resumed};
 
 const ROWS: u64 = 200;
@@ -50,7 +50,11 @@ pub fn record(fixture: &Path) {
     let id = site.submit(&parallel(2, &job));
     site.wait_until_read(&id, "numbers", ROWS / 4);
     copy(&site.stop(&id), &fixture.join("savepoint"));
-    assert_eq!(site.output(), [""; 0]);
+    // The pairs of a join are final at once, and the savepoint commits them.
+    let output = site.output();
+    if !output.is_empty() {
+        write_lines(&fixture.join("output/before.csv"), output);
+    }
 }
 
 pub fn resume(fixture: &Path) {

@@ -8,7 +8,8 @@ use weir_tests::sql::case::{Case, Expected, parse};
 use weir_tests::sql::feed::{self, Portion};
 use weir_tests::sql::fold::Rows;
 
-use crate::compatibility::release::{checkout, name, read, write};
+use super::corrections::Corrections;
+use crate::compatibility::release::{name, read, write};
 use crate::compatibility::site::{ALREADY_READ, Site, parallel, resumed};
 
 #[derive(Debug, Clone, Copy)]
@@ -20,43 +21,24 @@ pub enum Program {
 pub struct Fixture {
     pub directory: PathBuf,
     pub case: Case,
-    /// Part of the error with which the recorded input now fails.
-    failure: Option<String>,
+    corrections: Corrections,
 }
 
 impl Fixture {
-    /// Applies the fixture's file in `../corrections`, if it has one.
     pub fn read(directory: &Path) -> Self {
-        let group = name(directory.parent().unwrap());
-        let path = format!(
-            "tests/tests/compatibility/corrections/{group}/{}.txt",
-            name(directory)
-        );
-        let corrections = std::fs::read_to_string(checkout().join(path)).unwrap_or_default();
-        let mut text = read(&directory.join("case.test"));
-        for (old, new) in corrections
-            .lines()
-            .filter_map(|line| line.split_once(" => "))
-        {
-            assert!(text.contains(old), "{} lacks {old}", directory.display());
-            text = text.replace(old, new);
-        }
-        let failure = corrections
-            .lines()
-            .find_map(|line| line.strip_prefix("fails: "));
-        Self {
-            directory: directory.to_owned(),
-            case: parse(name(directory), &text).unwrap(),
-            failure: failure.map(str::to_owned),
-        }
+        Self::corrected(directory, Corrections::of(directory))
     }
 
     fn as_recorded(&self) -> Self {
-        let text = read(&self.directory.join("case.test"));
+        Self::corrected(&self.directory, Corrections::default())
+    }
+
+    fn corrected(directory: &Path, corrections: Corrections) -> Self {
+        let text = corrections.case(read(&directory.join("case.test")));
         Self {
-            directory: self.directory.clone(),
-            case: parse(name(&self.directory), &text).unwrap(),
-            failure: None,
+            directory: directory.to_owned(),
+            case: parse(name(directory), &text).unwrap(),
+            corrections,
         }
     }
 
@@ -103,7 +85,7 @@ impl Fixture {
     }
 
     pub fn run_plan(&self) -> Result<(), String> {
-        if let Some(expected) = &self.failure {
+        if let Some(expected) = self.corrections.failure() {
             let outcome = self.as_recorded().plan_output();
             if !matches!(&outcome, Err(error) if error.contains(expected)) {
                 return Err(format!("expected an error with '{expected}': {outcome:?}"));
@@ -114,7 +96,11 @@ impl Fixture {
 
     /// The input before the savepoint is unreadable, so its effect must come from the state.
     pub fn resume(&self, program: Program) -> Result<(), String> {
+        if self.corrections.resumes_as_recorded() {
+            return self.as_recorded().resume(program);
+        }
         let site = self.site_after_savepoint(ALREADY_READ);
+        self.corrections.output(&site.path("output/before.json"));
         let script = resumed(self.parallelism(3), &self.script(program));
         self.compare(&output(&site, &script)?)
     }

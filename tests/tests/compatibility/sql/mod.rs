@@ -1,16 +1,21 @@
 //! SQL fixtures: the compiled plan of a query and, if it has state, a savepoint.
 
+mod corrections;
 mod coverage;
 pub mod fixture;
 
 use weir_tests::tier;
 
-use crate::compatibility::release::{entries, fixtures, name};
+use crate::compatibility::release::{data, entries, fixtures, name};
 use fixture::{Fixture, Program};
+
+/// Fixtures of 0.3.0 outside the group `replanned` whose scripts have got other operators since.
+const REPLANNED: [&str; 2] = ["changes/count_in_lateral", "changes/lookup"];
 
 fn group(name: &str) -> Vec<Fixture> {
     let groups = fixtures(&format!("sql/{name}"));
     let directories = groups.iter().flat_map(|group| entries(group));
+    let directories = directories.filter(|path| !REPLANNED.iter().any(|name| path.ends_with(name)));
     directories.map(|path| Fixture::read(&path)).collect()
 }
 
@@ -79,6 +84,17 @@ mod changes {
     }
 
     #[test]
+    fn the_plan_of_0_3_0_resumes_and_its_script_drops_no_state() {
+        for name in REPLANNED {
+            let fixture = Fixture::read(&data().join("release-0.3.0/sql").join(name));
+            fixture.run_plan().unwrap();
+            fixture.resume(Program::Plan).unwrap();
+            let refusal = fixture.resume(Program::Script).unwrap_err();
+            assert!(refusal.contains("to drop this state"), "{refusal}");
+        }
+    }
+
+    #[test]
     fn the_script_resumes_with_all_state_unless_its_plan_was_wrong() {
         check(group("changes"), |fixture| {
             let was_wrong = ["count_in_lateral", "lookup"].contains(&name(&fixture.directory));
@@ -91,7 +107,7 @@ mod changes {
     }
 }
 
-/// The planner of 0.1.0 was wrong for these kinds of query, so their scripts get other operators.
+/// The planner of their release was wrong for these kinds of query, so their scripts get other operators.
 mod replanned {
     use super::*;
 

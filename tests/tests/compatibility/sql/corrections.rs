@@ -1,0 +1,47 @@
+//! Corrects the values in a fixture that are known to be wrong. `tests/data/README.md` describes the files.
+
+use std::path::Path;
+
+use crate::compatibility::release::{checkout, name, read, write};
+
+const OUTPUT: &str = "output: ";
+
+#[derive(Default)]
+pub struct Corrections(String);
+
+impl Corrections {
+    pub fn of(fixture: &Path) -> Self {
+        let directory = checkout().join("tests/tests/compatibility/corrections");
+        let group = directory.join(name(fixture.parent().unwrap()));
+        let path = group.join(format!("{}.txt", name(fixture)));
+        Self(std::fs::read_to_string(path).unwrap_or_default())
+    }
+
+    pub fn case(&self, text: String) -> String {
+        let lines = self.0.lines().filter(|line| !line.starts_with(OUTPUT));
+        lines.fold(text, replace)
+    }
+
+    pub fn output(&self, file: &Path) {
+        for line in self.0.lines().filter_map(|line| line.strip_prefix(OUTPUT)) {
+            write(file, replace(read(file), line));
+        }
+    }
+
+    /// Part of the error with which the recorded input fails.
+    pub fn failure(&self) -> Option<&str> {
+        self.0.lines().find_map(|line| line.strip_prefix("fails: "))
+    }
+
+    pub fn resumes_as_recorded(&self) -> bool {
+        self.0.lines().any(|line| line == "resumes as recorded")
+    }
+}
+
+fn replace(text: String, line: &str) -> String {
+    let Some((old, new)) = line.split_once(" => ") else {
+        return text;
+    };
+    assert!(text.contains(old), "the fixture lacks {old}");
+    text.replace(old, new)
+}
