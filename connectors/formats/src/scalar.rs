@@ -70,7 +70,7 @@ impl Mismatch {
             Self::OutOfRange => "it is out of range, so declare the column with a larger type",
             Self::Fraction => {
                 "its fraction would be lost, so declare the column as DOUBLE or DECIMAL, or set \
-                 the option 'lossless' to 'false' to drop it"
+                 'lossless' to 'false' to drop it, with the format's prefix as in 'json.lossless'"
             }
             Self::ImpossibleDate => {
                 "the calendar has no such day; to keep the text, declare the column as STRING"

@@ -71,9 +71,10 @@ impl FailedRows {
         match overflows.values().next() {
             Some(error) if !self.diverts_errors() => {
                 let note = if self.0.has_dead_letter_table() {
-                    format!(". {UPDATES}")
+                    ". The dead-letter table does not apply to updating input, or to a result that an \
+                     outer join or a subquery would replace with NULL"
                 } else {
-                    String::new()
+                    ""
                 };
                 Err(Error::Expression(format!("{error}{note}")))
             }

@@ -73,6 +73,7 @@ fn operators() -> Vec<(&'static str, Fixture)> {
         state_ttl_ms: TTL_MS,
         input_retracts: false,
         keeps_all: false,
+        forwards_unknown: false,
     });
     let of = |kind, output: SchemaRef| Fixture::new(kind, &[input()], output);
     let numbered = |kind| of(kind, side_by_side(&[input(), integers(1)]));

@@ -1,6 +1,7 @@
 //! UNNEST: a copy of each row for each element of a collection in one of its columns, or as often as a number in it says. Stateless, keeps
 //! the kinds of rows.
 
+use std::collections::HashMap;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -12,6 +13,7 @@ use arrow::compute::take;
 use arrow::datatypes::{DataType, Int32Type, SchemaRef};
 use datafusion_physical_expr::PhysicalExpr;
 use weir_common::limits::BATCH_ROWS;
+use weir_dataflow::key::KeyEncoder;
 use weir_dataflow::{Batch, Context, Error, KeyedState, OpenContext, Operator, Result};
 use weir_proto::v1;
 
@@ -164,6 +166,28 @@ impl Input {
     }
 }
 
+/// Leaves only the difference where the count of a row changes, instead of retracting all copies and adding them again.
+/// No query reads the column of the counts.
+fn net_copies(batch: &Batch, column: usize, counts: &Int64Array) -> Result<Int64Array> {
+    let others = Vec::from_iter((0..batch.data().num_columns()).filter(|index| *index != column));
+    let Ok(encoder) = KeyEncoder::new(batch.data().schema_ref(), &others) else {
+        return Ok(counts.clone());
+    };
+    let rows = encoder.encode_batch(batch.data())?;
+    let mut net = Vec::from_iter(counts.iter().map(Option::unwrap_or_default));
+    let mut retracted = HashMap::new();
+    for (row, values) in rows.iter().enumerate() {
+        if batch.kind(row).is_retraction() {
+            retracted.insert(values, row);
+        } else if let Some(old) = retracted.remove(values) {
+            let both = net[old].min(net[row]).max(0);
+            net[old] -= both;
+            net[row] -= both;
+        }
+    }
+    Ok(net.into())
+}
+
 fn bytes_at(columns: &[ArrayRef], row: usize) -> usize {
     let values: Vec<ArrayRef> = columns.iter().map(|column| column.slice(row, 1)).collect();
     column_bytes(&values)
@@ -174,7 +198,12 @@ impl Unnest {
         let column = batch.data().columns().get(self.spec.collection as usize);
         let column = column
             .ok_or_else(|| Error::Config("the collection of UNNEST does not exist".to_owned()))?;
-        let (collections, elements) = self.collections(column)?;
+        let (mut collections, elements) = self.collections(column)?;
+        if let Collections::Copies(counts) = &mut collections
+            && batch.kinds().is_some()
+        {
+            *counts = net_copies(&batch, self.spec.collection as usize, counts)?;
+        }
         let (sources, null_rows) = fields(elements);
         let columns = batch.data().columns().iter().zip(self.output.fields());
         let copied = columns.filter(|(_, field)| *field.data_type() != DataType::Null);

@@ -236,6 +236,14 @@ fn an_error_on_updating_input_fails_the_job() {
 }
 
 #[test]
+fn an_overflowing_sum_is_not_taken_for_a_sum_of_no_rows() {
+    let sum = "(SELECT SUM(2000000000) FROM t y WHERE y.id > x.id)";
+    let (result, letters) = run(LETTERS, &format!("SELECT COALESCE({sum}, 0) FROM t x"));
+    result.refuses(&["overflows INT", "outer join or a subquery"]);
+    assert_eq!(letters, json!([]));
+}
+
+#[test]
 fn a_table_that_cannot_hold_the_letters_is_refused() {
     for (columns, expected) in [
         ("(reasons STRING)", "no value for column 'reasons'"),

@@ -126,7 +126,7 @@ const FIELDS: &[(&str, Impact, &str)] = &[
     ("Deduplicate", INTERNAL, "emit_update_before holds_output"),
     ("ChangelogNormalize", COMPARED, "key_columns"),
     ("ChangelogNormalize", RETENTION, "state_ttl_ms"),
-    ("ChangelogNormalize", INTERNAL, "emit_update_before input_retracts keeps_all"),
+    ("ChangelogNormalize", INTERNAL, "emit_update_before input_retracts keeps_all forwards_unknown"),
     ("Rank", COMPARED, "partition_columns order end_column"),
     ("Rank", UNKNOWN, "start end"),
     ("Rank", RETENTION, "state_ttl_ms"),

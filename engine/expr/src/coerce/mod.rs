@@ -301,7 +301,7 @@ impl Coercer {
         if let Some(zone) = &self.time_zone {
             args.push(text(zone.clone()));
         }
-        if function == "__cast" && self.wraps(from) && self.wraps(target) {
+        if function == "__cast" && !is_implicit && self.wraps(from) && self.wraps(target) {
             return wrapping_call(function, args);
         }
         match self.legacy_cast {

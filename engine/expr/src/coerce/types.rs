@@ -152,9 +152,9 @@ fn common_number(left: &LogicalType, right: &LogicalType) -> LogicalType {
         };
     }
     let whole = (i32::from(p1) - i32::from(s1)).max(i32::from(p2) - i32::from(s2));
-    let whole = whole.min(MAX_PRECISION);
-    let scale = i32::from(s1.max(s2)).min(MAX_PRECISION - whole);
-    T::Decimal((whole + scale) as u8, scale as i8)
+    // As in arithmetic, six digits of a fraction always remain. Flink would round 0.45 to 0 next to a DECIMAL(38, 0).
+    let scale = i32::from(s1.max(s2)).min((MAX_PRECISION - whole).max(6));
+    T::Decimal((whole + scale).min(MAX_PRECISION) as u8, scale as i8)
 }
 
 /// The arithmetic operators.

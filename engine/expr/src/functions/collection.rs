@@ -24,7 +24,7 @@ use crate::exec::float;
 use LogicalType as T;
 
 const COMMON: &[Param] = &[Param::Common];
-const ITEM: &[Param] = &[Param::Any, Param::Place];
+const ITEM: &[Param] = &[Param::Indexed, Param::Place];
 const FIELD: &[Param] = &[Param::Any, Param::Any];
 const ONE_MAP: &[Param] = &[Param::Map];
 

@@ -4,7 +4,7 @@ use datafusion_common::{Result, ScalarValue, plan_err};
 use weir_dataflow::types::{LogicalField, LogicalType};
 
 use super::function::Function;
-use crate::coerce::types::{STRING, common_type, is_exact, is_interval, is_numeric};
+use crate::coerce::types::{STRING, common_type, is_exact, is_interval, is_numeric, is_temporal};
 
 /// An argument as far as planning knows it.
 #[derive(Debug, Clone)]
@@ -67,9 +67,11 @@ pub(crate) enum Param {
     Any,
     /// Anything, brought to the common type of all arguments in such places.
     Common,
-    /// Anything, brought to the type of the elements of the array in the first place. A number
+    /// Anything, brought to the type of the elements of the array in the first place. For a search, a number
     /// that they cannot hold widens them instead.
     Element,
+    /// What `[...]` applies to. The keys of a map are widened to the type of the given one.
+    Indexed,
     /// What `collection[...]` takes: the index of an array, the key of a map.
     Place,
     /// Keys and values in turn, each brought to their common type.
@@ -153,6 +155,16 @@ impl Param {
                 matches!(given, T::Array(_) | T::Map(..) | T::Multiset(_)),
                 T::Null,
             ),
+            Self::Indexed => Some(match (given, &context.key) {
+                (T::Map(own, value), Some(key)) => {
+                    let key = LogicalField {
+                        logical_type: key.clone(),
+                        nullable: own.nullable,
+                    };
+                    T::Map(Box::new(key), value.clone())
+                }
+                _ => given.clone(),
+            }),
             Self::Any => Some(given.clone()),
             Self::Common => context.common.clone(),
             Self::Element => context.element.clone(),
@@ -178,7 +190,7 @@ impl Param {
             Self::Array => "an ARRAY",
             Self::Map => "a MAP",
             Self::Collection => "an ARRAY or a MAP",
-            Self::Any => "anything",
+            Self::Any | Self::Indexed => "anything",
             Self::Common => "a type compatible with the other arguments",
             Self::Element => "a type compatible with the array's elements",
             Self::Place => "an index or a key of the collection",
@@ -289,7 +301,7 @@ fn context(function: &Function, arguments: &[Argument]) -> Result<Context> {
             Some(LogicalType::Array(element)) => {
                 let own = element.logical_type.clone();
                 let given = arguments.get(1).filter(|given| {
-                    function.param(1) == Some(Param::Element)
+                    matches!(function.name, "ARRAY_CONTAINS" | "ARRAY_POSITION")
                         && is_exact(&own)
                         && is_numeric(&given.logical_type)
                 });
@@ -300,9 +312,15 @@ fn context(function: &Function, arguments: &[Argument]) -> Result<Context> {
             _ => Some(LogicalType::Null),
         },
         key: match first {
-            Some(LogicalType::Map(key, _) | LogicalType::Multiset(key)) => {
-                Some(key.logical_type.clone())
+            Some(LogicalType::Map(key, _)) => {
+                let own = key.logical_type.clone();
+                let can_round = is_exact(&own) || is_temporal(&own);
+                let given = arguments.get(1).filter(|_| can_round);
+                let wide =
+                    given.and_then(|given| common_type(&[own.clone(), given.logical_type.clone()]));
+                wide.or(Some(own))
             }
+            Some(LogicalType::Multiset(key)) => Some(key.logical_type.clone()),
             _ => None,
         },
         alternating: [every_second(0), every_second(1)],

@@ -78,10 +78,13 @@ impl Pattern {
         }
         let mut fields = Fields::new(Dialect::Simple);
         let rest = fields.take_all(&self.items, text)?;
-        if fields.minute.is_some() {
-            fields.take_rest_of_time(rest);
+        let has_time = fields.minute.is_some();
+        let zone = has_time.then(|| fields.take_rest_of_time(rest)).flatten();
+        let mut reading = fields.resolve()?;
+        if let Some(zone) = zone {
+            reading.offset = Some(reading.point.millis() - zone.instant(reading.point).millis());
         }
-        fields.resolve()
+        Some(reading)
     }
 }
 
@@ -142,21 +145,33 @@ impl Fields {
     }
 
     /// Reads what changes the meaning of a time although the pattern ends before it: the fraction
-    /// of its second, AM or PM, and an offset.
-    fn take_rest_of_time(&mut self, mut rest: &str) {
-        if let Some(fraction) = rest.strip_prefix('.').filter(|_| self.second.is_some()) {
+    /// of its second, AM or PM, and an offset. Returns a zone such as Europe/Berlin, whose offset depends on the time.
+    fn take_rest_of_time(&mut self, mut rest: &str) -> Option<Zone> {
+        if let Some(fraction) = rest
+            .strip_prefix(['.', ','])
+            .filter(|_| self.second.is_some())
+        {
             rest = self.take('S', 1, false, fraction).unwrap_or(fraction);
         }
         let skipped = |c: char| c.is_ascii_digit() || matches!(c, ':' | '.' | ' ');
         rest = rest.trim_start_matches(skipped);
-        rest = self.take('a', 1, false, rest).unwrap_or(rest).trim_start();
+        if !rest.chars().nth(2).is_some_and(char::is_alphabetic) {
+            rest = self.take('a', 1, false, rest).unwrap_or(rest).trim_start();
+        }
         if self.offset.is_none() {
+            let word = rest.split(' ').next()?.trim_matches(['[', ']']);
+            if word.contains(['/', '+', '-'])
+                && let Some(zone) = Zone::parse(word)
+            {
+                return Some(zone);
+            }
             let found = offset('X', 1, rest).or_else(|| self.named_zone(rest));
             let found = found.filter(|(_, behind)| {
                 !behind.starts_with(|c: char| c.is_alphanumeric() || c == ':')
             });
             self.offset = found.map(|(seconds, _)| seconds * 1000);
         }
+        None
     }
 
     /// Reads one field; returns what is behind it. `touched`: a number follows at once.

@@ -19,6 +19,7 @@ pub struct ChangelogNormalize {
     has_ttl: bool,
     input_retracts: bool,
     keeps_all: bool,
+    forwards_unknown: bool,
     keys: BatchKeys,
     encoded: EncodedKeys,
 }
@@ -64,6 +65,7 @@ impl KeyedOperator for ChangelogNormalize {
             has_ttl: spec.state_ttl_ms > 0,
             input_retracts: spec.input_retracts,
             keeps_all: spec.keeps_all,
+            forwards_unknown: spec.forwards_unknown,
             keys: BatchKeys::default(),
             encoded: EncodedKeys::default(),
         })
@@ -150,7 +152,15 @@ impl ChangelogNormalize {
             now[*group as usize] = match batch.kind(row) {
                 RowKind::UpdateBefore if !self.input_retracts => continue,
                 kind @ (RowKind::UpdateBefore | RowKind::Delete) => {
-                    changes.add(had, kind);
+                    let is_unknown = had == Now::Nothing && self.forwards_unknown;
+                    changes.add(
+                        if is_unknown {
+                            Now::New(row as u32)
+                        } else {
+                            had
+                        },
+                        kind,
+                    );
                     Now::Nothing
                 }
                 RowKind::Insert | RowKind::UpdateAfter => {

@@ -53,6 +53,21 @@ fn what_changes_nothing_is_left_out() {
 }
 
 #[test]
+fn the_deletion_of_an_unknown_key_can_be_passed_on() {
+    let spec = v1::ChangelogNormalize {
+        key_columns: vec![1],
+        input_retracts: true,
+        forwards_unknown: true,
+        ..Default::default()
+    };
+    let mut harness = Fixture::new(Kind::ChangelogNormalize(spec), &[input()], input()).open();
+    assert_eq!(
+        push(&mut harness, "-D a 7\n+I b 8\n-D c 8"),
+        ["-D a 7", "+I b 8", "-D b 8"]
+    );
+}
+
+#[test]
 fn a_retraction_removes_all_rows_that_its_key_has_kept() {
     let spec = v1::ChangelogNormalize {
         key_columns: vec![1],

@@ -4,9 +4,10 @@ use std::sync::Arc;
 
 use datafusion_common::ScalarValue;
 use datafusion_common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
-use datafusion_expr::Expr;
+use datafusion_expr::{Case, Expr};
 use sqlparser::ast;
 use weir_dataflow::types::{LogicalField, LogicalType};
+use weir_expr::coerce::KNOWN_AS;
 
 use super::call::gives_proctime;
 use super::expr::{AggregateCall, Analyzer, check_condition, coerce};
@@ -19,11 +20,11 @@ use super::select_list::{SelectExpr, SelectValue};
 use crate::budget;
 use crate::context::PlanContext;
 use crate::error::{Result, SqlError};
-use crate::rel::expr::{column, literal_expr, type_of};
+use crate::rel::expr::{column, literal_expr, scalar, type_of};
 use crate::rel::inputs::{as_input_ref, input_ref};
 use crate::rel::{
     Aggregate, Column, Rel, RelOp, RelRef, TimeAttribute, WindowColumns, WindowProperty,
-    WindowSource, error, expr_schema, text,
+    WindowSource, error, expr_schema, guard, text,
 };
 
 /// The SELECT as an aggregate; `None` if it is none.
@@ -338,6 +339,21 @@ fn group(
     })
 }
 
+/// The rows that need an argument which can overflow, if all calls that share it have a FILTER.
+fn overflow_guard(argument: &Expr, calls: &[AggregateCall]) -> Option<Expr> {
+    let is_unread = matches!(argument, Expr::ScalarFunction(call) if call.name() == KNOWN_AS);
+    if is_unread || !guard::can_overflow(argument) {
+        return None;
+    }
+    let readers = calls
+        .iter()
+        .filter(|call| call.arguments.contains(argument));
+    let filters = readers.map(|call| call.filter.clone().filter(guard::can_copy));
+    let filters: Vec<Expr> = filters.collect::<Option<_>>()?;
+    let is_small = filters.len() <= guard::MAX_GUARDS;
+    filters.into_iter().filter(|_| is_small).reduce(Expr::or)
+}
+
 /// The calls over columns that `before` computes.
 fn aggregates(
     scope: &Scope,
@@ -352,9 +368,18 @@ fn aggregates(
         let arguments = arguments
             .map(|(expr, field)| {
                 let (expr, field) = python::guarded(expr, field, call.filter.as_ref());
-                before.add(&expr, named(&expr, scope, field))
+                let (expr, field) = match overflow_guard(&expr, calls) {
+                    Some(guard) => {
+                        let branch = (Box::new(guard), Box::new(expr.clone()));
+                        let guarded = Expr::Case(Case::new(None, vec![branch], None));
+                        let field = LogicalField::nullable(field.logical_type);
+                        (scalar(KNOWN_AS, vec![expr, guarded])?, field)
+                    }
+                    None => (expr, field),
+                };
+                Ok(before.add(&expr, named(&expr, scope, field)))
             })
-            .collect();
+            .collect::<Result<_>>()?;
         let filter = match &call.filter {
             Some(filter) => {
                 let field = type_of(filter, &schema)?;

@@ -50,6 +50,7 @@ impl Lowering<'_> {
             state_ttl_ms: self.state_ttl_ms(),
             input_retracts: changes != KeyedChanges::Upserts,
             keeps_all: changes == KeyedChanges::SeveralRows,
+            forwards_unknown: changes == KeyedChanges::OneRow,
         };
         let meaning = meaning::normalize(key, &input.columns);
         let inputs = exchange(&inputs, 0, &keys);

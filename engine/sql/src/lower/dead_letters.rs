@@ -114,11 +114,29 @@ pub(super) fn of(node: &Node, nodes: &[Node]) -> v1::DeadLetters {
     let is_table = matches!(node.kind, Kind::Sink(_)) && node.inputs.is_empty();
     if is_table || dead_letter_sink(nodes).is_none() {
         v1::DeadLetters::Unspecified
-    } else if node.reads_updates(nodes) {
+    } else if node.reads_updates(nodes) || is_missed_by_join(node, nodes) {
         v1::DeadLetters::Dropped
     } else {
         v1::DeadLetters::DroppedAndFailed
     }
+}
+
+/// Whether a join would take a group that is set aside for its overflowing sum as a group without rows.
+fn is_missed_by_join(node: &Node, nodes: &[Node]) -> bool {
+    let is_sum = |call: &v1::AggregateCall| matches!(call.function.as_str(), "SUM" | "AVG");
+    if !matches!(&node.kind, Kind::GroupAggregate(spec) if spec.aggregates.iter().any(is_sum)) {
+        return false;
+    }
+    let mut is_reached = vec![false; nodes.len()];
+    for (id, other) in nodes.iter().enumerate() {
+        let reads_it = other.inputs.iter().any(|input| is_reached[input.from]);
+        let pads = matches!(&other.kind, Kind::Join(join) if join.kind() != v1::JoinKind::Inner);
+        if reads_it && pads {
+            return true;
+        }
+        is_reached[id] = reads_it || std::ptr::eq(other, node);
+    }
+    false
 }
 
 /// Connects every vertex to the last one, if that is the table's.

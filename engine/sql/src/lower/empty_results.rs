@@ -21,6 +21,9 @@ use crate::rel::{RelOp, RelRef};
 impl Lowering<'_> {
     /// For sinks that are lowered.
     pub(super) fn settle_empty_results(&mut self, sinks: &[SinkPlan]) -> Result<()> {
+        if self.settings.batch {
+            return Ok(());
+        }
         let mut divisors = BTreeSet::new();
         for total in sinks.iter().flat_map(|sink| divided_by(&sink.rel)) {
             divisors.extend(self.lower(&total)?);
@@ -99,35 +102,46 @@ fn divided_by(query: &RelRef) -> Vec<RelRef> {
     totals
 }
 
-/// Adds the columns that an expression divides by.
+/// Adds the columns that an expression divides by, unless it also tests their values.
 fn collect_divisors(expr: &Expr, columns: &mut BTreeSet<usize>) {
-    visit_unguarded(expr, |node| match node {
-        Expr::BinaryExpr(BinaryExpr {
-            op: Operator::Divide | Operator::Modulo,
-            right,
-            ..
-        }) => collect_unguarded(right, columns),
-        Expr::ScalarFunction(call) if matches!(call.name(), "__divide" | "MOD") => {
-            let divisor = call.args.get(1).into_iter();
-            divisor.for_each(|divisor| collect_unguarded(divisor, columns));
+    let (mut divisors, mut tested) = (BTreeSet::new(), BTreeSet::new());
+    let walked = expr.apply(|node| {
+        match node {
+            Expr::BinaryExpr(BinaryExpr {
+                op: Operator::Divide | Operator::Modulo,
+                right,
+                ..
+            }) => collect_unguarded(right, &mut divisors),
+            Expr::ScalarFunction(call) => match (call.name(), call.args.as_slice()) {
+                ("__divide" | "MOD", [_, divisor, ..]) => collect_unguarded(divisor, &mut divisors),
+                ("IF", [condition, ..]) => collect_inputs(condition, &mut tested),
+                _ => {}
+            },
+            Expr::Case(case) => {
+                let conditions = case.when_then_expr.iter().map(|(condition, _)| condition);
+                for test in case.expr.iter().chain(conditions) {
+                    // COALESCE is such a CASE.
+                    if !matches!(**test, Expr::IsNull(_) | Expr::IsNotNull(_)) {
+                        collect_inputs(test, &mut tested);
+                    }
+                }
+            }
+            _ => {}
         }
-        _ => {}
+        Ok(TreeNodeRecursion::Continue)
     });
-}
-
-fn collect_unguarded(expr: &Expr, columns: &mut BTreeSet<usize>) {
-    visit_unguarded(expr, |node| {
-        if matches!(node, Expr::Column(_)) {
-            collect_inputs(node, columns);
-        }
-    });
+    debug_assert!(walked.is_ok());
+    columns.extend(divisors.difference(&tested));
 }
 
 /// Skips the expressions with which a query handles a count of 0 itself.
-fn visit_unguarded(expr: &Expr, mut visit: impl FnMut(&Expr)) {
+fn collect_unguarded(expr: &Expr, columns: &mut BTreeSet<usize>) {
     let walked = expr.apply(|node| {
-        visit(node);
         Ok(match node {
+            Expr::Column(_) => {
+                collect_inputs(node, columns);
+                TreeNodeRecursion::Continue
+            }
             Expr::Case(_) => TreeNodeRecursion::Jump,
             Expr::ScalarFunction(call) if matches!(call.name(), "IF" | "NULLIF" | "GREATEST") => {
                 TreeNodeRecursion::Jump

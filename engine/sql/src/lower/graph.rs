@@ -4,6 +4,7 @@ use weir_dataflow::agg::{SQUARED_DISTANCES, Variance};
 use weir_dataflow::schema::decode_schema;
 use weir_dataflow::variant;
 use weir_expr::cast::IMPLICIT_CASTS;
+use weir_expr::coerce::KNOWN_AS;
 use weir_expr::functions::WRAPPING;
 use weir_proto::v1::operator::Kind;
 use weir_proto::v1::{self, Partitioning};
@@ -64,7 +65,7 @@ pub(crate) fn format_version(nodes: &[Node]) -> u32 {
         Kind::WindowRank(spec) => spec.last_by_attribute,
         Kind::GroupAggregate(spec) => spec.empty_result != 0 || spec.holds_output,
         Kind::Calc(spec) => !spec.postponed.is_empty(),
-        Kind::ChangelogNormalize(spec) => spec.keeps_all,
+        Kind::ChangelogNormalize(spec) => spec.keeps_all || spec.forwards_unknown,
         kind => kind.holds_output(),
     };
     if nodes.iter().any(needs_version_5) || nodes.iter().any(has_newer_arithmetic) {
@@ -117,7 +118,7 @@ fn has_newer_arithmetic(node: &Node) -> bool {
                     || (retracts && matches!(function, "SUM" | "AVG") && has_floats())
             })
     };
-    calls_any(&node.kind, &[WRAPPING])
+    calls_any(&node.kind, &[WRAPPING, KNOWN_AS])
         || match &node.kind {
             Kind::GroupAggregate(spec) => needs_exact_sums(&spec.aggregates, spec.input_retracts),
             Kind::WindowAggregate(spec) => needs_exact_sums(&spec.aggregates, spec.input_retracts),

@@ -52,7 +52,7 @@ impl Lowering<'_> {
         }
     }
 
-    /// Lets joins forward the retraction of an unknown row only if no consumer is harmed, as a keyed sink is not.
+    /// Lets joins and stored lookups forward the retraction of an unknown row only if no consumer is harmed, as a keyed sink is not.
     /// `keyed_sinks` has one flag per sink, in the order in which they were added.
     pub(super) fn settle_unknown_retractions(&mut self, mut keyed_sinks: Vec<bool>) {
         let mut is_harmless = vec![true; self.nodes.len()];
@@ -66,6 +66,10 @@ impl Lowering<'_> {
             let tolerated: Vec<bool> = match &mut node.kind {
                 Kind::Sink(_) => vec![keyed_sinks.pop().unwrap_or(false)],
                 Kind::Calc(_) | Kind::PythonCalc(_) | Kind::LookupJoin(_) => vec![own],
+                Kind::ChangelogNormalize(normalize) => {
+                    normalize.forwards_unknown &= own;
+                    vec![normalize.forwards_unknown]
+                }
                 Kind::Join(join) => vec![
                     tolerates(
                         &mut join.left_forwards_unknown,

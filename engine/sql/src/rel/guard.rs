@@ -55,7 +55,7 @@ pub(crate) fn can_fail(expr: &Expr) -> bool {
 }
 
 /// Whether an expression has arithmetic whose result may not fit. That is so rare that it can still serve as a guard.
-fn can_overflow(expr: &Expr) -> bool {
+pub(crate) fn can_overflow(expr: &Expr) -> bool {
     expr.exists(|node| Ok(is_arithmetic(node))).unwrap_or(true)
 }
 

@@ -108,8 +108,10 @@ impl Fixture {
     /// Whether the rows are wrong when the job continues with empty state.
     pub fn depends_on_state(&self) -> bool {
         let site = self.site_after_savepoint("");
-        let changes = output(&site, &self.script(Program::Script)).unwrap();
-        self.compare(&changes).is_err()
+        match output(&site, &self.script(Program::Script)) {
+            Ok(changes) => self.compare(&changes).is_err(),
+            Err(error) => error.contains("overflows"),
+        }
     }
 
     fn site_after_savepoint(&self, first_file: &str) -> Site {
