@@ -27,7 +27,7 @@ mod value;
 
 pub use error::{ExprError, Result};
 pub use exec::risks::{Risk, RiskyCall, risky_calls};
-pub use exec::{can_fail, is_volatile};
+pub use exec::{can_fail, can_only_overflow, is_volatile};
 pub use filter::filter_rows;
 pub use size::bytes as column_bytes;
 pub use value::pattern_mistakes::PatternError;

@@ -142,7 +142,16 @@ pub(crate) fn split_source(
     source.projection.clone_from(&deferred.early);
     if let Some(filter) = &source.filter {
         let read = edit::columns_read(filter)?;
-        if read.iter().any(|index| deferred.late.contains_key(index)) {
+        let mut late = read.iter().filter_map(|index| deferred.late.get(index));
+        let is_arithmetic = |expr: &v1::Expr| {
+            decode(expr, &deferred.schema).is_ok_and(|expr| weir_expr::can_only_overflow(&expr))
+        };
+        // Arithmetic is cheap to repeat, and a connector needs the filter to skip files.
+        if late.all(is_arithmetic) {
+            source.filter = Some(edit::substitute(filter, &|index| {
+                deferred.late.get(&index)
+            })?);
+        } else {
             deferred.filter = source.filter.take();
         }
     }

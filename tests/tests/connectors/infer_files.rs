@@ -135,6 +135,6 @@ fn a_later_file_is_not_cut_to_the_inferred_types() {
             2
         );
         write(finer);
-        query(&statement, "SELECT v FROM t").refuses(&["field 'v'", "digits"]);
+        query(&statement, "SELECT v FROM t").refuses(&["field 'v'", "fraction"]);
     }
 }

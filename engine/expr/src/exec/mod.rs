@@ -199,6 +199,11 @@ pub fn can_fail(expr: &Arc<dyn PhysicalExpr>) -> bool {
     failure(expr) != Failure::Never
 }
 
+/// Whether an overflow is the only way in which a decoded expression can fail.
+pub fn can_only_overflow(expr: &Arc<dyn PhysicalExpr>) -> bool {
+    failure(expr) == Failure::Overflow
+}
+
 fn failure(expr: &Expr) -> Failure {
     match expr.downcast_ref::<Node>() {
         Some(node) => node.failure,

@@ -196,8 +196,19 @@ fn store_all(cases: Vec<(String, String)>, record: impl Fn(&Path, &str), verify:
 #[test]
 #[ignore = "writes fixtures"]
 fn plans() {
+    store_plans(cases(STATELESS, "functions"));
+}
+
+#[test]
+#[ignore = "writes fixtures"]
+fn functions_of_0_3_0() {
+    let listed = [("batch", "approx_count_distinct"), ("variant", "try_parse")];
+    store_plans(released_cases(&listed));
+}
+
+fn store_plans(cases: Vec<(String, String)>) {
     let record = |directory: &Path, text: &str| drop(record_plan(directory, text));
-    store_all(cases(STATELESS, "functions"), record, |directory| {
+    store_all(cases, record, |directory| {
         Fixture::read(directory).run_plan().unwrap();
     });
 }
