@@ -31,7 +31,8 @@ fn derived_and_recorded_properties_agree_on_all_cases() {
         let jdbc = "'connector' = 'jdbc', 'url' = 'jdbc:postgresql://localhost/cases'";
         let graphs = graphs(&script_to_plan(case).replace("$JDBC", jdbc));
         planned += usize::from(!graphs.is_empty());
-        for graph in &graphs {
+        // Only a cluster that stores the properties accepts a graph of version 5.
+        for graph in graphs.iter().filter(|graph| graph.format_version < 5) {
             for vertex in &graph.vertices {
                 let derived = weir_job::released::properties(graph, vertex);
                 for (operator, derived) in vertex.chain.iter().zip(derived) {
