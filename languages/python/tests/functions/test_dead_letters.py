@@ -91,7 +91,7 @@ def aggregated(session, directory, query):
     return [change["after"] for change in read(directory / "results")][-1:], len(letters)
 
 
-@pytest.mark.parametrize(("condition", "last"), [("TRUE", [{"v": sum(GOOD), "c": len(GOOD)}]), ("MOD(n, 3) = 0", [])])
+@pytest.mark.parametrize(("condition", "last"), [("TRUE", [{"v": sum(GOOD), "c": len(GOOD)}]), ("MOD(n, 3) = 0", [{"v": None, "c": 0}])])
 def test_no_aggregate_counts_a_row_for_which_one_raises(session, tmp_path, condition, last):
     assert aggregated(session, tmp_path, f"SELECT f(n), COUNT(*) FROM numbers WHERE {condition}") == (last, len(BAD))
 

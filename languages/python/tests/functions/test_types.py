@@ -65,6 +65,11 @@ def identity(sql_type: str, mode: str):
     return weir.udf(lambda value: value, result_type=sql_type, mode=mode)
 
 
+def as_text(index, expression):
+    """Bytes that are not UTF-8 cannot be cast to a string."""
+    return f"TO_BASE64({expression})" if isinstance(CASES[index][2], bytes) else f"CAST({expression} AS STRING)"
+
+
 def source(session: weir.Session) -> None:
     """The view `samples` has a row of values and a row of NULLs."""
     session.sql("SET 'table.local-time-zone' = 'Europe/Berlin'")
@@ -78,8 +83,8 @@ def test_every_type_survives_a_round_trip(session, mode):
     source(session)
     for index, (kind, _, _) in enumerate(CASES):
         session.register_function(identity(kind, mode), f"same{index}")
-    before = ", ".join(f"CAST(c{index} AS STRING) AS c{index}" for index in range(len(CASES)))
-    after = ", ".join(f"CAST(same{index}(c{index}) AS STRING) AS c{index}" for index in range(len(CASES)))
+    before = ", ".join(f"{as_text(index, f'c{index}')} AS c{index}" for index in range(len(CASES)))
+    after = ", ".join(f"{as_text(index, f'same{index}(c{index})')} AS c{index}" for index in range(len(CASES)))
     expected = rows(session.sql(f"SELECT {before} FROM samples"))
     assert None not in expected[0] and set(expected[1]) == {None}
     assert rows(session.sql(f"SELECT {after} FROM samples")) == expected
@@ -97,7 +102,7 @@ def test_a_table_function_gets_the_documented_python_values_and_returns_them(ses
 
     session.register_function(same)
     columns = range(len(CASES))
-    differences = ", ".join(f"CAST(c{it} AS STRING) IS DISTINCT FROM CAST(f{it} AS STRING) AS d{it}" for it in columns)
+    differences = ", ".join(f"{as_text(it, f'c{it}')} IS DISTINCT FROM {as_text(it, f'f{it}')} AS d{it}" for it in columns)
     result = session.sql(f"SELECT {differences} FROM samples, LATERAL TABLE(same({', '.join(f'c{it}' for it in columns)}))")
     assert rows(result) == [(False,) * len(CASES)] * 2
 

@@ -9,16 +9,17 @@ import pytest
 from nbclient import NotebookClient
 from support import REPOSITORY, Service
 
-# Waits until every live output has rows, so that a job that fails after its cell has ended is noticed.
+# Waits until all three live outputs have rows, so that a job that fails after its cell has ended is noticed.
 LIVE_OUTPUTS = """
 import time, ipywidgets
 for _ in range(900):
     texts = [it.value for it in list(ipywidgets.widgets.widget._instances.values()) if isinstance(it, ipywidgets.HTML)]
     assert not any("Failed" in text for text in texts), texts
-    if not any("· 0 rows" in text for text in texts):
+    running = sum("Running" in text and "· 0 rows" not in text for text in texts)
+    if running >= 3:
         break
     time.sleep(0.1)
-print(sum("Running" in text and "· 0 rows" not in text for text in texts))
+print(running if running == 3 else texts)
 """
 
 
