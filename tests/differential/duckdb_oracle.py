@@ -16,6 +16,8 @@ SETTINGS = "SET integer_division = true; SET default_null_order = 'nulls_first_o
 
 # The last digits of a floating-point result depend on the order of its operations.
 FLOAT_DIGITS = 10
+# Moves a result such as 2.3755001875 off the middle, where its last bit would decide how it is rounded.
+OFF_CENTER = 1 + math.pi * 1e-13
 
 
 class ValueFails(Exception):
@@ -74,7 +76,7 @@ def spell(value: object, kind: str) -> str:
         return "null"
     if kind == "DOUBLE":
         # Adding zero drops the sign of -0.0, which equals 0.0.
-        number = float(str(value)) + 0.0
+        number = float(str(value)) * OFF_CENTER + 0.0
         return repr(float(f"{number:.{FLOAT_DIGITS}g}")) if math.isfinite(number) else f'"{json.dumps(number)}"'
     if kind.startswith("DECIMAL"):
         return f"{decimal.Decimal(str(value)).normalize(decimal.Context(prec=decimal.MAX_PREC)):f}"

@@ -214,7 +214,8 @@ class Queries:
         rank = f"ROW_NUMBER() OVER (PARTITION BY {self.pick('k', 's', 'k, s')} ORDER BY ts {self.pick('ASC', 'DESC')}) AS rn"
         scope = self.scope("x", columns=EVENT_COLUMNS)
         rows = sql(f"SELECT id, k, n FROM (SELECT *, {rank} FROM {self.pick('e', 'late')} AS x", self.where(scope), ") WHERE rn = 1")
-        return rows if self.random.random() < 0.6 else sql("SELECT COUNT(*) AS total, SUM(n) AS n FROM (", rows, ")", simpler=[rows])
+        # Flink has no total for no rows.
+        return rows if self.random.random() < 0.6 else sql("SELECT COUNT(*) AS total, SUM(n) AS n FROM (", rows, ") HAVING COUNT(*) > 0", simpler=[rows])
 
     def unnest(self):
         """Conditions read only the element, because Flink cannot plan others."""
