@@ -48,12 +48,13 @@ class Oracle:
 
     def ask(self, trial: Trial) -> Answer | ValueFails:
         for table in trial.tables:
-            self.connection.execute(f"CREATE OR REPLACE TABLE {table.name} ({table.definition.split(', PRIMARY KEY')[0]})")
+            columns = with_all_years(table.definition.split(", PRIMARY KEY")[0])
+            self.connection.execute(f"CREATE OR REPLACE TABLE {table.name} ({columns})")
             rows = (", ".join(map(literal, row.values())) for ((_, row),) in table.materialized().records)
             if values := ", ".join(f"({row})" for row in rows):
                 self.connection.execute(f"INSERT INTO {table.name} VALUES {values}")
         try:
-            result = self.connection.execute(trial.query.for_duckdb())
+            result = self.connection.execute(with_all_years(trial.query.for_duckdb()))
             found = result.fetchall()
         except (duckdb.OutOfRangeException, duckdb.ConversionException) as error:
             return ValueFails(str(error).splitlines()[0])
@@ -61,6 +62,11 @@ class Oracle:
             raise Unsupported(error) from error
         names, types = [column[0] for column in result.description], tuple(str(column[1]) for column in result.description)
         return Answer(types, collections.Counter(spell_row(dict(zip(names, row, strict=True)), types) for row in found))
+
+
+def with_all_years(text: str) -> str:
+    """DuckDB's functions convert a TIMESTAMP(3) to nanoseconds, which end in 2262."""
+    return text.replace("TIMESTAMP(3)", "TIMESTAMP")
 
 
 def literal(value: object) -> str:
