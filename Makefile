@@ -118,14 +118,14 @@ release_example = $(CARGO_WEIR) --release --package $(1) --example $(2) && $(CAR
 ifdef WEIR
 # WEIR=path measures that binary, and the drivers reuse the development build. Their own code is optimized, because
 # bench-pipelines handles every record.
-driver = $(CARGO) build --locked --workspace --example $(1) --config profile.dev.package.weir-bench.opt-level=2 \
-	&& $(CARGO_TARGET_DIR)/debug/examples/$(1) --weir $(WEIR)
+driver = $(CARGO) build --locked --workspace --example bench --config profile.dev.package.weir-bench.opt-level=2 \
+	&& $(CARGO_TARGET_DIR)/debug/examples/bench $(1) --weir $(WEIR)
 bench-weir: setup $(if $(filter $(abspath bin/weir-tune),$(abspath $(WEIR))),tune)
 	@command -v $(WEIR) >/dev/null || { echo "WEIR is '$(WEIR)': no such program" >&2; exit 2; }
 	@$(if $(is_development_build),echo "Not for publication: $(WEIR) is not a release build.")
 else
 WEIR := bin/weir
-driver = $(call release_example,weir-bench,$(1)) --weir $(WEIR)
+driver = $(call release_example,weir-bench,bench) $(1) --weir $(WEIR)
 bench-weir: build
 endif
 # $(call option,FLAG,VALUE) passes a flag if its variable is set. The drivers have the defaults.
@@ -136,20 +136,20 @@ output = $(call option,output,$(if $(is_development_build),$(basename $(or $(OUT
 
 bench-nexmark: bench-weir
 	tools/setup.sh bench
-	$(call driver,bench-nexmark) $(call option,queries,$(QUERIES)) $(call option,engines,$(ENGINES)) $(call option,events,$(EVENTS)) \
+	$(call driver,nexmark) $(call option,queries,$(QUERIES)) $(call option,engines,$(ENGINES)) $(call option,events,$(EVENTS)) \
 		$(call option,warm-up,$(WARM_UP)) $(call option,parallelism,$(PARALLELISM)) $(call option,mode,$(MODE)) \
 		$(call option,timeout-seconds,$(TIMEOUT)) $(output) $(call option,check,$(CHECK))
 
 bench-pipelines: bench-weir
 	tools/setup.sh bench
 	$(WEIR) flink install 2.3
-	$(call driver,bench-pipelines) $(call option,pipelines,$(PIPELINES)) $(call option,engines,$(ENGINES)) $(call option,rates,$(RATES)) \
+	$(call driver,pipelines) $(call option,pipelines,$(PIPELINES)) $(call option,engines,$(ENGINES)) $(call option,rates,$(RATES)) \
 		$(call option,events,$(EVENTS)) $(call option,warm-up,$(WARM_UP)) $(call option,seconds,$(DURATION)) $(output)
 
 # STATE_MB is the state of each of three task managers. RESTORE=s3 restores it from S3 onto an empty disk.
 bench-recovery: bench-weir
 	tools/setup.sh bench
-	$(call driver,bench-recovery) $(call option,engines,$(ENGINES)) $(call option,state-mb,$(STATE_MB)) $(call option,kills,$(KILLS)) \
+	$(call driver,recovery) $(call option,engines,$(ENGINES)) $(call option,state-mb,$(STATE_MB)) $(call option,kills,$(KILLS)) \
 		$(call option,restore,$(RESTORE)) $(output)
 
 # A running job from 2 to 4 subtasks and back. STATE_MB is a quarter of the state.
@@ -159,12 +159,12 @@ bench-rescale: RESCALE ?= 4,2
 bench-rescale: OUTPUT ?= bench-rescale.json
 bench-rescale: bench-weir
 	tools/setup.sh bench
-	$(call driver,bench-recovery) --engines $(ENGINES) --state-mb $(STATE_MB) --rescale $(RESCALE) $(output)
+	$(call driver,recovery) --engines $(ENGINES) --state-mb $(STATE_MB) --rescale $(RESCALE) $(output)
 
 # MEMORY_MB limits the task manager, page cache included.
 bench-large-state: bench-weir
 	tools/setup.sh bench
-	$(call driver,bench-large-state) $(call option,workloads,$(WORKLOADS)) $(call option,runs,$(RUNS)) $(call option,state-gb,$(STATE_GB)) \
+	$(call driver,large-state) $(call option,workloads,$(WORKLOADS)) $(call option,runs,$(RUNS)) $(call option,state-gb,$(STATE_GB)) \
 		$(call option,memory-mb,$(MEMORY_MB)) $(call option,seconds,$(SECONDS)) $(call option,settle-seconds,$(SETTLE_SECONDS)) \
 		$(output)
 
@@ -177,16 +177,16 @@ bench-barrier: setup
 
 # Three job managers and many task managers that run nothing, in one process.
 bench-scaling: setup
-	ulimit -n 20000 && $(call release_example,weir-bench,bench-scaling) $(call option,task-managers,$(TASK_MANAGERS))
+	ulimit -n 20000 && $(call release_example,weir-bench,bench) scaling $(call option,task-managers,$(TASK_MANAGERS))
 
 # Whether memory and state on disk of an updating join stay as they are when state lives for ten seconds. DURATION is in seconds.
 bench-ttl: bench-weir
-	$(call driver,bench-ttl) $(call option,seconds,$(DURATION))
+	$(call driver,ttl) $(call option,seconds,$(DURATION))
 
 # What idle and busy applications cost, on three job managers with Kafka and S3.
 .PHONY: bench-applications
 bench-applications: bench-weir
-	$(call driver,bench-applications) $(call option,applications,$(APPLICATIONS)) $(call option,interval,$(INTERVAL)) \
+	$(call driver,applications) $(call option,applications,$(APPLICATIONS)) $(call option,interval,$(INTERVAL)) \
 		$(call option,seconds,$(DURATION))
 
 # Flink programs on Weir and on Flink with RocksDB.

@@ -85,7 +85,7 @@ class Engines:
 
     def on_weir(self, arguments: list[object]) -> str:
         environment = {"WEIR_JAVA__OPTIONS": " ".join(self.java_options), "WEIR_TASKMANAGER__MEMORY_BYTES": STATE_MEMORY}
-        return run([self.weir, "run", "--local", self.jar, "--flink", self.line, "--", *arguments], environment)
+        return run([self.weir, "job", "run", "--local", self.jar, "--flink", self.line, "--", *arguments], environment)
 
     def on_cluster(self, arguments: list[object]) -> str:
         with socket.create_server(("127.0.0.1", 0)) as probe:
@@ -101,9 +101,9 @@ class Engines:
             for role, settings in roles.items():
                 flags = [f"--conf={role}.{setting}" for setting in [*settings, f"data_dir={data / role}"]]
                 flags.append(f'--conf=job_defaults={{"execution.checkpointing.dir" = "file://{data}/checkpoints"}}')
-                process = subprocess.Popen([self.weir, role, *flags], env=environment, stdout=log, stderr=log)
+                process = subprocess.Popen([self.weir, "cluster", role, *flags], env=environment, stdout=log, stderr=log)
                 stack.callback(stack.enter_context(process).kill)
-            client = [self.weir, "run", "--wait", "--jobmanager", address]
+            client = [self.weir, "job", "run", "--wait", "--jobmanager", address]
             return run([*client, self.jar, "--flink", self.line, "--", *arguments])
 
     def on_flink(self, arguments: list[object]) -> str:

@@ -16,10 +16,10 @@ pub fn binary(path: &str) -> Result<PathBuf, String> {
     std::fs::canonicalize(path).map_err(|error| format!("{error}; run `make build`"))
 }
 
-/// `weir NAME` with settings as `KEY=VALUE`.
+/// `weir cluster NAME` with settings as `KEY=VALUE`.
 pub fn command(binary: &Path, name: &str, settings: &[String]) -> Command {
     let mut command = Command::new(binary);
-    command.arg(name);
+    command.args(["cluster", name]);
     for setting in settings {
         command.args(["--conf", setting]);
     }
@@ -84,7 +84,7 @@ pub fn submit(
     std::fs::write(&script, statements.join(";\n"))?;
     let mut command = Command::new(binary);
     command
-        .args(["run", "--jobmanager", address])
+        .args(["job", "run", "--jobmanager", address])
         .arg(&script)
         .args(["--parallelism", &parallelism.to_string()]);
     if let Some(s3) = s3 {

@@ -4,11 +4,11 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+use crate::process::{Process, run};
+use crate::s3::S3Server;
+use crate::{free_port, roles};
 use anyhow::Context;
 use serde_json::Value;
-use weir_bench::process::{Process, run};
-use weir_bench::s3::S3Server;
-use weir_bench::{free_port, roles};
 
 const JOB_MANAGERS: usize = 3;
 const SLOTS: usize = 8;
@@ -101,7 +101,7 @@ impl<'a> Cluster<'a> {
     }
 
     pub fn kill_leader(&mut self) -> anyhow::Result<()> {
-        let members = self.call(&["jobmanager", "list"])?;
+        let members = self.call(&["cluster", "jobmanager", "list"])?;
         let members: Vec<Value> = members
             .lines()
             .map(serde_json::from_str)

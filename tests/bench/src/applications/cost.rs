@@ -2,11 +2,11 @@
 
 use std::time::Instant;
 
-use weir_bench::process::{Process, Usage};
-use weir_bench::s3::S3Server;
-use weir_bench::table::markdown;
+use crate::process::{Process, Usage};
+use crate::s3::S3Server;
+use crate::table::markdown;
 
-use crate::cluster::Cluster;
+use super::cluster::Cluster;
 
 /// S3 Standard in us-east-1. Deletions are free.
 const DOLLARS_PER_WRITE: f64 = 0.005 / 1000.0;

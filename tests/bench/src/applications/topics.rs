@@ -2,11 +2,11 @@
 
 use std::time::{Duration, Instant, SystemTime};
 
+use crate::broker::{self, BROKER};
 use anyhow::Context;
 use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 use rdkafka::{Message, Offset, TopicPartitionList};
-use weir_bench::broker::{self, BROKER};
 
 const INPUT: &str = "applications-in";
 const OUTPUT: &str = "applications-out";

@@ -1,14 +1,14 @@
-//! Apache Flink, see [`weir_bench::flink_cluster`], with what its documentation advises for state that is larger than memory.
+//! Apache Flink, see [`crate::flink_cluster`], with what its documentation advises for state that is larger than memory.
 
 use std::path::Path;
 
+use crate::cgroup::MemoryGroup;
+use crate::flink_cluster::FlinkCluster;
 use serde_json::{Value, json};
-use weir_bench::cgroup::MemoryGroup;
-use weir_bench::flink_cluster::FlinkCluster;
 
-use crate::cluster::{Cluster, Progress};
-use crate::job::Job;
-use crate::{Engine, PARALLELISM};
+use super::cluster::{Cluster, Progress};
+use super::job::Job;
+use super::{Engine, PARALLELISM};
 
 /// MB of a task manager that are Java's: as few as this job allows, for RocksDB to have the rest.
 const JAVA: [(&str, u64); 6] = [

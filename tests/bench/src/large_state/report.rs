@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use crate::table::{markdown, thousands};
 use serde::{Deserialize, Serialize};
-use weir_bench::table::{markdown, thousands};
 
-use crate::Run;
-use crate::cluster::Progress;
-use crate::job::Workload;
+use super::Run;
+use super::cluster::Progress;
+use super::job::Workload;
 
 /// What happened in a part of a run.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
@@ -123,7 +123,7 @@ fn row(one: &Outcome, weir: Option<&Outcome>) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::Checkpoints;
+    use crate::large_state::cluster::Checkpoints;
 
     fn progress(rows: u64, completed: u64, duration_ms: u64) -> Progress {
         Progress {

@@ -4,16 +4,16 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+use crate::cgroup::MemoryGroup;
+use crate::free_port;
+use crate::log::{completed_checkpoints, number};
+use crate::process::{Process, run};
+use crate::roles;
 use serde_json::Value;
-use weir_bench::cgroup::MemoryGroup;
-use weir_bench::free_port;
-use weir_bench::log::{completed_checkpoints, number};
-use weir_bench::process::{Process, run};
-use weir_bench::roles;
 
-use crate::cluster::{Checkpoints, Cluster, Progress};
-use crate::job::Job;
-use crate::{Engine, PARALLELISM};
+use super::cluster::{Checkpoints, Cluster, Progress};
+use super::job::Job;
+use super::{Engine, PARALLELISM};
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -68,7 +68,7 @@ impl WeirCluster {
     fn status(&self) -> anyhow::Result<Value> {
         let mut command = Command::new(&self.binary);
         command
-            .args(["status", "--jobmanager", &self.address, &self.job])
+            .args(["job", "status", "--jobmanager", &self.address, &self.job])
             .args(["--format", "json"]);
         Ok(serde_json::from_str(&run(
             &mut command,

@@ -4,12 +4,12 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+use crate::free_port;
+use crate::process::run;
 use anyhow::Context;
 use iceberg::spec::{FormatVersion, Manifest, ManifestList};
 use serde_json::Value;
 use tokio::runtime::Runtime;
-use weir_bench::free_port;
-use weir_bench::process::run;
 
 /// The first start downloads the server.
 const SCRIPT_TIMEOUT: Duration = Duration::from_secs(900);

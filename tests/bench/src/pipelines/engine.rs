@@ -4,17 +4,17 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
+use crate::flink_cluster::FlinkCluster;
+use crate::process::{Process, Usage, run};
+use crate::s3::S3Server;
+use crate::{free_port, roles};
 use anyhow::Context;
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use weir_bench::flink_cluster::FlinkCluster;
-use weir_bench::process::{Process, Usage, run};
-use weir_bench::s3::S3Server;
-use weir_bench::{free_port, roles};
 
-use crate::pipeline::{Pipeline, Topics};
-use crate::{Options, PARALLELISM};
+use super::pipeline::{Pipeline, Topics};
+use super::{Options, PARALLELISM};
 
 const PROGRAM_TIMEOUT: Duration = Duration::from_secs(300);
 
@@ -138,6 +138,7 @@ impl Engine {
                 };
                 let mut command = Command::new(std::env::current_exe()?);
                 command
+                    .arg("pipelines")
                     .args(["--floor", &topics.name, "--engines", name, "--weir"])
                     .arg(&options.weir);
                 running.add_worker(&mut command, directory)?;
@@ -151,7 +152,7 @@ impl Engine {
 fn submit_program(options: &Options, address: &str, statements: &[String]) -> anyhow::Result<()> {
     let mut command = Command::new(&options.weir);
     command
-        .args(["run", "--jobmanager", address, "--flink", "2.3"])
+        .args(["job", "run", "--jobmanager", address, "--flink", "2.3"])
         .args(["--parallelism", &PARALLELISM.to_string()])
         .args(["--set", "table.exec.planner=weir"])
         .arg(options.jar("window.jar")?)

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::PARTITIONS;
+use super::PARTITIONS;
 
 pub const USERS: u64 = 100_000;
 /// The events of a backlog have the times of a stream with this rate.

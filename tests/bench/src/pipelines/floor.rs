@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
+use crate::broker;
 use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::producer::BaseRecord;
 use rdkafka::{Message, Offset, TopicPartitionList};
-use weir_bench::broker;
 
-use crate::input::{send, sender};
-use crate::pipeline::Topics;
-use crate::{PARALLELISM, PARTITIONS};
+use super::input::{send, sender};
+use super::pipeline::Topics;
+use super::{PARALLELISM, PARTITIONS};
 
 /// Runs one consumer per subtask until it is killed. Unless it `copies_all`, it copies only the last events of each phase.
 pub fn run(topics: &Topics, copies_all: bool) -> anyhow::Result<()> {

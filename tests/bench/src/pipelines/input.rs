@@ -2,14 +2,14 @@
 
 use std::time::{Duration, Instant};
 
+use crate::broker;
 use rdkafka::error::RDKafkaErrorCode;
 use rdkafka::producer::{BaseRecord, DefaultProducerContext, Producer, ThreadedProducer};
-use weir_bench::broker;
 
-use crate::PARTITIONS;
-use crate::events::{Event, Phase, USERS, customer};
-use crate::kinesis::Stream;
-use crate::pipeline::{Pipeline, Topics};
+use super::PARTITIONS;
+use super::events::{Event, Phase, USERS, customer};
+use super::kinesis::Stream;
+use super::pipeline::{Pipeline, Topics};
 
 const TICK: Duration = Duration::from_millis(1);
 const TIMEOUT: Duration = Duration::from_secs(120);

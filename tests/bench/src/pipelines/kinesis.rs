@@ -13,8 +13,8 @@ use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 use weir_common::clock::Clock;
 
-use crate::PARTITIONS;
-use crate::events::Phase;
+use super::PARTITIONS;
+use super::events::Phase;
 
 /// The current phase and its start. The job has read all earlier ones.
 type Published = Arc<Mutex<(Phase, Instant)>>;

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::engine::Engine;
-use crate::events::{Event, Phase};
-use crate::pipeline::Pipeline;
+use super::engine::Engine;
+use super::events::{Event, Phase};
+use super::pipeline::Pipeline;
 
 /// Equal for tables with the same rows in any order.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]

@@ -10,7 +10,7 @@ use parquet::arrow::arrow_reader::ParquetRecordBatchReader;
 use rdkafka::Message;
 use rdkafka::consumer::BaseConsumer;
 
-use crate::catalog::Catalog;
+use super::catalog::Catalog;
 
 const POLL: Duration = Duration::from_millis(50);
 

@@ -1,10 +1,10 @@
 //! The SQL of the pipelines. The first column of every result is the ID of the newest event in it.
 
+use crate::broker::BROKER;
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
-use weir_bench::broker::BROKER;
 
-use crate::events::COLUMNS;
+use super::events::COLUMNS;
 
 const EVENT_TIME: &str =
     ", ts AS TO_TIMESTAMP_LTZ(time_ms, 3), WATERMARK FOR ts AS ts - INTERVAL '0.001' SECOND";

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use crate::table::{markdown, thousands};
 use serde::{Deserialize, Serialize};
-use weir_bench::table::{markdown, thousands};
 
-use crate::engine::Engine;
-use crate::pipeline::Pipeline;
+use super::engine::Engine;
+use super::pipeline::Pipeline;
 
 /// One phase of one job.
 #[derive(Debug, Clone, Serialize, Deserialize)]

@@ -2,20 +2,20 @@
 
 use std::time::{Duration, Instant};
 
+use crate::broker;
+use crate::process::Usage;
+use crate::s3::S3Server;
 use anyhow::Context;
-use weir_bench::broker;
-use weir_bench::process::Usage;
-use weir_bench::s3::S3Server;
 
-use crate::catalog::Catalog;
-use crate::engine::Engine;
-use crate::events::Phase;
-use crate::input::Input;
-use crate::oracle::{Checksum, Oracle, Table};
-use crate::output::{Files, Output};
-use crate::pipeline::{Pipeline, Topics};
-use crate::report::{Outcome, percentile_ms};
-use crate::{Options, PARTITIONS};
+use super::catalog::Catalog;
+use super::engine::Engine;
+use super::events::Phase;
+use super::input::Input;
+use super::oracle::{Checksum, Oracle, Table};
+use super::output::{Files, Output};
+use super::pipeline::{Pipeline, Topics};
+use super::report::{Outcome, percentile_ms};
+use super::{Options, PARTITIONS};
 
 /// A run fails if its output is wrong and has not changed for this long.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -83,6 +83,11 @@ fn run_job(
             // Rules out a fallback to Flink's operators.
             statements.insert(0, "SET 'table.exec.planner' = 'weir'".to_owned());
         }
+    }
+    if pipeline == Pipeline::CdcJoin {
+        // Flink's default, so that both engines run the same operators.
+        let setting = "SET 'table.exec.source.cdc-events-duplicate' = 'false'";
+        statements.insert(0, setting.to_owned());
     }
     let mut running = engine.start(options, topics, &statements, directory.path(), s3.as_ref())?;
     let output = if matches!(

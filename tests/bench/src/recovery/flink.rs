@@ -1,14 +1,14 @@
-//! Apache Flink, see [`weir_bench::flink_cluster`].
+//! Apache Flink, see [`crate::flink_cluster`].
 
 use std::path::Path;
 
+use crate::flink_cluster::FlinkCluster;
+use crate::s3::S3Server;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use weir_bench::flink_cluster::FlinkCluster;
-use weir_bench::s3::S3Server;
 
-use crate::cluster::{Checkpoint, Cluster};
-use crate::job::Job;
+use super::cluster::{Checkpoint, Cluster};
+use super::job::Job;
 
 #[derive(Debug, Deserialize)]
 struct CompletedCheckpoint {

@@ -2,7 +2,7 @@
 //!
 //! Where it is rescaled, it also counts what is asked in windows of a second, and joins two such counts: their state and timers move, too.
 
-use weir_bench::broker::BROKER;
+use crate::broker::BROKER;
 
 /// Digits of a row's text; random, so that no engine gets it smaller by compression.
 pub(crate) const TEXT: u64 = 100;

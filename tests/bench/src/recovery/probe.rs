@@ -9,17 +9,17 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use crate::broker::{client, consumer};
 use anyhow::Context;
 use parking_lot::Mutex;
 use rdkafka::consumer::BaseConsumer;
 use rdkafka::message::Message;
 use rdkafka::producer::{BaseRecord, DefaultProducerContext, Producer, ThreadedProducer};
 use serde::Deserialize;
-use weir_bench::broker::{client, consumer};
 
-use crate::cluster::{now_us, wait_until};
-use crate::job::{Job, TEXT};
-use crate::report::Kill;
+use super::cluster::{now_us, wait_until};
+use super::job::{Job, TEXT};
+use super::report::Kill;
 
 /// So many keys, spread over all: on each task manager lie some.
 const KEYS: u64 = 60;

@@ -1,9 +1,9 @@
 //! The figures as a table.
 
+use crate::table::{markdown, thousands};
 use serde::{Deserialize, Serialize};
-use weir_bench::table::{markdown, thousands};
 
-use crate::{Engine, PARALLELISM, Restore};
+use super::{Engine, PARALLELISM, Restore};
 
 /// What one kill led to, in seconds since it.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]

@@ -4,15 +4,15 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+use crate::free_port;
+use crate::log::{completed_checkpoints, number};
+use crate::process::{Process, run};
+use crate::roles;
+use crate::s3::S3Server;
 use anyhow::Context;
-use weir_bench::free_port;
-use weir_bench::log::{completed_checkpoints, number};
-use weir_bench::process::{Process, run};
-use weir_bench::roles;
-use weir_bench::s3::S3Server;
 
-use crate::cluster::{Checkpoint, Cluster, now_us};
-use crate::job::Job;
+use super::cluster::{Checkpoint, Cluster, now_us};
+use super::job::Job;
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -111,7 +111,7 @@ impl Cluster for WeirCluster<'_> {
     fn rescale(&mut self, parallelism: u32) -> anyhow::Result<()> {
         let mut command = Command::new(&self.binary);
         command
-            .args(["rescale", "--jobmanager", &self.job_manager_address])
+            .args(["job", "rescale", "--jobmanager", &self.job_manager_address])
             .arg(&self.job_id)
             .args(["--parallelism", &parallelism.to_string()]);
         run(&mut command, None, CALL_TIMEOUT).context("cannot rescale the job")?;

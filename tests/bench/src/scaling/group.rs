@@ -13,7 +13,7 @@ use weir_proto::transport::connect;
 use weir_proto::v1;
 use weir_proto::v1::job_service_client::JobServiceClient;
 
-use crate::{CLUSTER, until};
+use super::{CLUSTER, until};
 
 struct Member {
     runtime: Runtime,

@@ -21,8 +21,8 @@ use weir_proto::v1::job_manager_control_client::JobManagerControlClient;
 use weir_proto::v1::task_manager_control_server::{TaskManagerControl, TaskManagerControlServer};
 use weir_snapshot::{FileInfo, rescale};
 
-use crate::seen::Seen;
-use crate::{CLUSTER, KEY_GROUPS, SOURCE};
+use super::seen::Seen;
+use super::{CLUSTER, KEY_GROUPS, SOURCE};
 
 type Client = JobManagerControlClient<Channel>;
 type Answer<T> = Result<Response<T>, Status>;

@@ -5,11 +5,11 @@ use std::path::Path;
 use anyhow::Context;
 use serde_json::Value;
 
-use crate::duckdb::{self, DuckDb};
-use crate::flink::Flink;
-use crate::script::{Input, Run, Script, Tables};
-use crate::side::SideTable;
-use crate::{Engine, Options, weir};
+use super::duckdb::{self, DuckDb};
+use super::flink::Flink;
+use super::script::{Input, Run, Script, Tables};
+use super::side::SideTable;
+use super::{Engine, Options, weir};
 
 /// At this rate no two events have the same time, so each query has only one correct result.
 const RATE_WITHOUT_TIES: u64 = 1000;

@@ -4,8 +4,6 @@
 //! is compared is the time after that, when rows come for keys at random. The same query over a state that fits into memory shows what
 //! the disk costs.
 
-#![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
-
 mod cluster;
 mod flink;
 mod job;
@@ -15,11 +13,11 @@ mod weir;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use crate::cgroup::MemoryGroup;
+use crate::{figures, roles};
 use anyhow::Context;
-use clap::{Parser, ValueEnum};
+use clap::{Args, ValueEnum};
 use serde::{Deserialize, Serialize};
-use weir_bench::cgroup::MemoryGroup;
-use weir_bench::{figures, roles};
 
 use cluster::{Cluster, Progress};
 use job::{Job, Workload};
@@ -40,9 +38,8 @@ const AGGREGATE_BYTES: u64 = 4_000_000_000;
 const JOIN_BUDGETS: u64 = 10;
 
 /// Runs an aggregation and a join over large keyed state under a memory limit, prints a table and writes the figures as JSON.
-#[derive(Debug, Parser)]
-#[command(name = "bench-large-state")]
-struct Options {
+#[derive(Debug, Args)]
+pub struct Options {
     #[arg(
         long,
         value_enum,
@@ -115,8 +112,7 @@ pub(crate) enum Engine {
     Flink,
 }
 
-fn main() -> anyhow::Result<()> {
-    let options = Options::parse();
+pub fn main(options: Options) -> anyhow::Result<()> {
     let mut outcomes: Vec<Outcome> = figures::read(&options.output)?;
     let mut failures = 0;
     for &workload in &options.workloads {

@@ -6,10 +6,10 @@ use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::error::KafkaError;
 use rdkafka::topic_partition_list::{Offset, TopicPartitionList};
 
-use weir_bench::broker::{self, client};
+use crate::broker::{self, client};
 
-use crate::script::{Input, of_topic};
-use crate::{Options, weir};
+use super::script::{Input, of_topic};
+use super::{Options, weir};
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 

@@ -1,12 +1,12 @@
 //! Runs one query on one engine.
 
-use crate::duckdb::{self, DuckDb};
-use crate::flink::Flink;
-use crate::report::Measurement;
-use crate::script::{Input, Run, Script, Tables};
-use crate::side::SideTable;
-use crate::{Engine, Mode, Options, kafka, weir};
-use weir_bench::broker;
+use super::duckdb::{self, DuckDb};
+use super::flink::Flink;
+use super::report::Measurement;
+use super::script::{Input, Run, Script, Tables};
+use super::side::SideTable;
+use super::{Engine, Mode, Options, kafka, weir};
+use crate::broker;
 
 /// Flink rejects it, because its OVER aggregation reads rows that are updated.
 const NOT_ON_FLINK: &str = "q6";

@@ -3,7 +3,7 @@
 use std::io::Write;
 use std::path::Path;
 
-use crate::Engine;
+use super::Engine;
 
 const KEYS: u64 = 10_000;
 

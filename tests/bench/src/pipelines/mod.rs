@@ -1,7 +1,5 @@
 //! `make bench-pipelines`: CPU time, memory and latency of everyday pipelines, on a backlog and on live streams.
 
-#![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
-
 mod catalog;
 mod engine;
 mod events;
@@ -16,8 +14,8 @@ mod run;
 
 use std::path::PathBuf;
 
-use clap::{Parser, value_parser};
-use weir_bench::{broker, figures, flink_cluster, roles};
+use crate::{broker, figures, flink_cluster, roles};
+use clap::{Args, value_parser};
 
 use engine::Engine;
 use pipeline::Pipeline;
@@ -27,9 +25,8 @@ const PARALLELISM: u32 = 2;
 const PARTITIONS: u32 = 4;
 
 /// Runs each pipeline on each engine, checks its output, prints a table and writes the figures as JSON.
-#[derive(Debug, Parser)]
-#[command(name = "bench-pipelines")]
-struct Options {
+#[derive(Debug, Args)]
+pub struct Options {
     #[arg(
         long,
         value_enum,
@@ -77,8 +74,7 @@ impl Options {
     }
 }
 
-fn main() -> anyhow::Result<()> {
-    let options = Options::parse();
+pub fn main(options: Options) -> anyhow::Result<()> {
     if let Some(name) = &options.floor {
         return floor::run(
             &pipeline::Topics::of(name),

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{DEFAULT_PARALLELISM, Engine, Mode, Options};
+use super::{DEFAULT_PARALLELISM, Engine, Mode, Options};
 
 /// One timed run as it was measured.
 #[derive(Debug, Clone, Deserialize)]

@@ -4,12 +4,12 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+use crate::process::run;
 use anyhow::Context;
-use weir_bench::process::run;
 
-use crate::report::Measurement;
-use crate::script::Input;
-use crate::{Options, weir};
+use super::report::Measurement;
+use super::script::Input;
+use super::{Options, weir};
 
 const SETUP_TIMEOUT: Duration = Duration::from_secs(900);
 

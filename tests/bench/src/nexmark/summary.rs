@@ -1,9 +1,9 @@
 //! The Nexmark table of docs/benchmarks.md: one row per query, and geometric means of the ratios.
 
-use weir_bench::table::{markdown, thousands};
+use crate::table::{markdown, thousands};
 
-use crate::Engine;
-use crate::report::{Figures, Outcome};
+use super::Engine;
+use super::report::{Figures, Outcome};
 
 /// The generator alone, which no mean includes.
 const GENERATOR: &str = "gen";
@@ -153,7 +153,7 @@ fn cpu_cell(outcome: &Outcome) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::tests::outcome;
+    use crate::nexmark::report::tests::outcome;
 
     #[test]
     fn a_failed_run_shows_in_its_cell_and_is_left_out_of_the_mean() {

@@ -7,19 +7,20 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
+use crate::process::Process;
+use crate::table::markdown;
 use anyhow::Context;
-use clap::Parser;
+use clap::Args;
 use serde::Serialize;
-use weir_bench::process::Process;
-use weir_bench::table::markdown;
 
 /// Between two looks.
 const PAUSE: Duration = Duration::from_secs(5);
 /// More than this is growth, of the last third over the one before.
 const TOLERANCE: f64 = 0.15;
 
-#[derive(Debug, Parser)]
-struct Arguments {
+/// Checks that the state of a join with a TTL stops growing.
+#[derive(Debug, Args)]
+pub struct Arguments {
     /// The binary `weir`.
     #[arg(long)]
     weir: PathBuf,
@@ -49,8 +50,7 @@ struct Look {
     checkpoints_mb: f64,
 }
 
-fn main() -> anyhow::Result<()> {
-    let arguments = Arguments::parse();
+pub fn main(arguments: Arguments) -> anyhow::Result<()> {
     let folder = tempfile::Builder::new().prefix("weir-ttl-").tempdir()?;
     let script = folder.path().join("join.sql");
     std::fs::write(&script, sql(&arguments, folder.path()))?;

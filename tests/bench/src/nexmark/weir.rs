@@ -7,13 +7,13 @@ use std::time::Duration;
 use anyhow::Context;
 use serde_json::Value;
 
-use weir_bench::free_port;
-use weir_bench::log::{completed_checkpoints, number};
-use weir_bench::process::{Process, run};
+use crate::free_port;
+use crate::log::{completed_checkpoints, number};
+use crate::process::{Process, run};
 
-use crate::Options;
-use crate::report::Measurement;
-use crate::script::{Input, Run, Script};
+use super::Options;
+use super::report::Measurement;
+use super::script::{Input, Run, Script};
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -83,7 +83,7 @@ impl Cluster {
         let address = format!("127.0.0.1:{}", free_port()?);
         let role = |name: &str, settings: &[String]| {
             let mut command = Command::new(binary);
-            command.arg(name);
+            command.args(["cluster", name]);
             let data = format!("{name}.data_dir={}", folder.path().join(name).display());
             for setting in std::iter::once(&data).chain(settings) {
                 command.args(["--conf", setting]);
@@ -115,7 +115,7 @@ impl Cluster {
 
     fn command(&self, name: &str) -> Command {
         let mut command = Command::new(&self.binary);
-        command.args([name, "--jobmanager", &self.address]);
+        command.args(["job", name, "--jobmanager", &self.address]);
         command
     }
 

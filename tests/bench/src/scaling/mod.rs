@@ -3,8 +3,6 @@
 //! Three real job managers and many task managers that run nothing, in one process, over loopback sockets. Each job manager has a runtime
 //! of its own, so that one can be made to vanish. What is measured is the control plane's own time: nothing is computed or uploaded.
 
-#![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
-
 mod cpu;
 mod figures;
 mod group;
@@ -16,7 +14,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use clap::Parser;
+use clap::Args;
 use tokio_util::sync::CancellationToken;
 use weir_proto::v1;
 
@@ -43,9 +41,8 @@ const SIMULATION_THREADS: usize = 2;
 const PATIENCE: Duration = Duration::from_secs(180);
 
 /// Measures a job-manager group with task managers that run nothing; prints a table with a column a size.
-#[derive(Debug, Parser)]
-#[command(name = "bench-scaling")]
-struct Options {
+#[derive(Debug, Args)]
+pub struct Options {
     /// Numbers of task managers.
     #[arg(long, value_delimiter = ',', default_value = "10,100,300,1000")]
     task_managers: Vec<usize>,
@@ -54,8 +51,7 @@ struct Options {
     log: String,
 }
 
-fn main() -> anyhow::Result<()> {
-    let options = Options::parse();
+pub fn main(options: Options) -> anyhow::Result<()> {
     weir_common::telemetry::init(
         weir_common::telemetry::LogFormat::Text,
         &options.log,

@@ -7,8 +7,6 @@
 //! a supervisor would. Outside of the cluster, records with the time of their sending go into a Kafka topic, and what comes out of the
 //! job for them is watched in another one: all that is measured is seen there.
 
-#![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
-
 mod cluster;
 mod flink;
 mod job;
@@ -19,11 +17,11 @@ mod weir;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use crate::s3::S3Server;
+use crate::{broker, figures, roles};
 use anyhow::Context;
-use clap::{Parser, ValueEnum};
+use clap::{Args, ValueEnum};
 use serde::{Deserialize, Serialize};
-use weir_bench::s3::S3Server;
-use weir_bench::{broker, figures, roles};
 
 use cluster::{Checkpoint, Cluster, now_us, wait_until};
 use job::{Job, Shape};
@@ -44,9 +42,8 @@ const RECOVERY_TIMEOUT: Duration = Duration::from_secs(900);
 const BEFORE_KILL: Duration = Duration::from_secs(2);
 
 /// Kills task managers of Weir and of Flink in turn, prints how long their output stood still and writes the figures as JSON.
-#[derive(Debug, Parser)]
-#[command(name = "bench-recovery")]
-struct Options {
+#[derive(Debug, Args)]
+pub struct Options {
     #[arg(
         long,
         value_enum,
@@ -95,8 +92,7 @@ pub(crate) enum Restore {
     S3,
 }
 
-fn main() -> anyhow::Result<()> {
-    let options = Options::parse();
+pub fn main(options: Options) -> anyhow::Result<()> {
     broker::start(&options.root)?;
     let mut outcomes = Vec::new();
     for &engine in &options.engines {

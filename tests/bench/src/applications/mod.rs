@@ -1,7 +1,5 @@
 //! `make bench-applications`: what many small Kafka applications cost while idle and busy, and whether they stay exact through failures.
 
-#![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
-
 mod cluster;
 mod cost;
 mod topics;
@@ -9,9 +7,9 @@ mod topics;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use clap::Parser;
-use weir_bench::s3::S3Server;
-use weir_bench::{broker, roles};
+use crate::s3::S3Server;
+use crate::{broker, roles};
+use clap::Args;
 
 use cluster::Cluster;
 use cost::{Cost, Meter};
@@ -20,9 +18,9 @@ use topics::Topics;
 /// Kafka sources and checkpoints take this long to notice that nothing arrives.
 const SETTLING: Duration = Duration::from_secs(45);
 
-#[derive(Debug, Parser)]
-#[command(name = "bench-applications")]
-struct Options {
+/// Measures many small applications, idle and busy.
+#[derive(Debug, Args)]
+pub struct Options {
     /// The binary `weir`.
     #[arg(long, value_parser = roles::binary)]
     weir: PathBuf,
@@ -39,8 +37,7 @@ struct Options {
     root: PathBuf,
 }
 
-fn main() -> anyhow::Result<()> {
-    let options = Options::parse();
+pub fn main(options: Options) -> anyhow::Result<()> {
     broker::start(&options.root)?;
     let s3 = S3Server::start_with_request_log(&options.root)?;
     let mut topics = Topics::create(options.applications)?;

@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::time::Duration;
 
+use crate::broker::BROKER;
 use anyhow::Context;
-use weir_bench::broker::BROKER;
 
 /// Not a script: records are copied as they are. What it takes is the connector's share of a query over the same topic.
 const COPY: &str = "copy";
@@ -192,7 +192,7 @@ mod tests {
             side: "'connector' = 'other'",
             output: None,
         };
-        for name in crate::QUERIES.split(',') {
+        for name in crate::nexmark::QUERIES.split(',') {
             let statements = Script::read(&root, name).unwrap().statements(&tables);
             let of_77 = |statement: &&String| statement.contains("'events.num' = '77'");
             assert_eq!(statements.iter().filter(of_77).count(), 1, "{name}");

@@ -2,11 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
-use weir_bench::flink_cluster::FlinkCluster;
+use crate::flink_cluster::FlinkCluster;
 
-use crate::Engine;
-use crate::report::Measurement;
-use crate::script::Run;
+use super::Engine;
+use super::report::Measurement;
+use super::script::Run;
 
 /// A job manager that is started on first use. Each run gets a new task manager.
 pub(crate) struct Flink {
