@@ -7,12 +7,7 @@ GUARANTEES='test(/^sql::nexmark_cluster::/)
   | test(=service::failover::every_operation_survives_the_death_of_the_leader)
   | test(=memory::nexmark::several_jobs_share_a_small_budget)
   | test(=compatibility::application_kinds::a_jar_changes_versions)'
-# These run the binaries of earlier releases, which take long to build. They have the last rotation to themselves.
-UPGRADES='test(/^availability::(upgrade::|entry_points::each_upgraded_)/)
-  | test(/^compatibility::clients::/)
-  | test(/^connectors::(s3_upgrade::|.*_the_release)/)
-  | test(/^service::((disaster|kubernetes)::upgrade::|.*_the_release)/)'
-ROTATIONS=6
+ROTATIONS=5
 
 # The rotation after the previous one on this machine. A new machine starts at one that the seed chooses.
 next_rotation() {
@@ -37,7 +32,7 @@ check_guarantees() {
 rotation_filter() { # rotation_filter N
   local others
   # Neighbors in the list are similar, so each rotation gets a part of every subject.
-  others=$(long_tests -E "not ($GUARANTEES | $UPGRADES)" |
-    awk -v own="$1" -v count=$((ROTATIONS - 1)) 'NR % count + 1 != own {printf "test(=%s) | ", $1}') || return
-  if (($1 == ROTATIONS)); then echo "not (${others}none())"; else echo "not ($others$UPGRADES)"; fi
+  others=$(long_tests -E "not ($GUARANTEES)" |
+    awk -v own="$1" -v count=$ROTATIONS 'NR % count + 1 != own {printf "test(=%s) | ", $1}') || return
+  echo "not (${others}none())"
 }

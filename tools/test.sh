@@ -56,7 +56,7 @@ python() { suite Python tools/python-test.sh ${WEIR_TIMINGS:+"--junit-xml=$WEIR_
 
 full() { # full [TEXT...]
   . tools/test-rotation.sh
-  local shard=${SHARD:-1/1} rotation=${ROTATION:-} selection eviction_part upgrades
+  local shard=${SHARD:-1/1} rotation=${ROTATION:-} selection eviction_part
   local evicting='savepoints::|recovery::|compatibility::sql|unaligned::|availability::(rescale|handover)'
   if [[ ! $shard =~ ^([1-9][0-9]*)/([1-9][0-9]*)$ ]] || ((BASH_REMATCH[1] > BASH_REMATCH[2])); then
     refuse "SHARD is '$shard': expected I/N with I from 1 to N, such as 2/8"
@@ -83,11 +83,6 @@ full() { # full [TEXT...]
     repeat+=" ROTATION=$rotation"
   fi
   echo "to repeat this run: $repeat"
-  # Intersects the two sets: nextest would unite two filters.
-  upgrades=$(long_tests -E "$UPGRADES")
-  if grep -qxF -e "$upgrades" <<<"$(long_tests "${selection[@]}")"; then
-    for commit in 3ef1433 90df8c1 7830e55 a9422052; do $phase "build: release $commit" tools/build-release.sh $commit; done
-  fi
   rust Rust --profile full --run-ignored all "${selection[@]}"
   # The restore and rescale tests again, with a memory budget at which every batch evicts.
   WEIR_TEST_MEMORY_BYTES=1 rust "Rust with eviction" --profile full --run-ignored all --no-tests pass --partition "$eviction_part" "$@" -E \
