@@ -32,6 +32,8 @@ pub mod skew;
 pub mod storage_layout;
 pub mod telemetry;
 pub mod testing;
+#[cfg(test)]
+mod tests;
 pub mod text;
 pub mod thresholds;
 pub mod units;

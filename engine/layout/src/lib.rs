@@ -19,6 +19,8 @@ mod parts;
 pub mod rows;
 mod stored_row;
 pub mod tables;
+#[cfg(test)]
+mod tests;
 pub mod types;
 mod vertex_inputs;
 pub mod wording;

@@ -8,3 +8,5 @@
 pub mod health;
 pub mod reconcile;
 pub mod spec;
+#[cfg(test)]
+mod tests;

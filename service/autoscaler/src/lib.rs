@@ -16,6 +16,8 @@ mod model;
 mod observation;
 mod obstacle;
 mod policy;
+#[cfg(test)]
+mod tests;
 mod units;
 mod window;
 

@@ -1,15 +1,15 @@
 //! Standalone snapshots, failed ones and exports.
 
-use weir_application::reconcile::{Command, RecordExt as _, Refusal};
+use crate::reconcile::{Command, RecordExt as _, Refusal};
 use weir_proto::v1;
 use weir_proto::v1::application_operation::Status as OperationStatus;
 use weir_proto::v1::application_snapshot::Status;
 
-use crate::commands::{deploy, discard, export, take, take_standalone, update};
-use crate::failover::at_each_step;
-use crate::jobs::Code;
-use crate::operations::{assert_output_continues, succeed};
-use crate::world::World;
+use super::commands::{deploy, discard, export, take, take_standalone, update};
+use super::failover::at_each_step;
+use super::jobs::Code;
+use super::operations::{assert_output_continues, succeed};
+use super::world::World;
 
 const DELETE: Command = Command::Delete {
     keep_snapshots: false,

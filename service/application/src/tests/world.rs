@@ -2,18 +2,18 @@
 
 use std::sync::Arc;
 
-use rand::rngs::StdRng;
-use rand::{RngExt as _, SeedableRng as _};
-use weir_application::reconcile::{
+use crate::reconcile::{
     self, Command, Decision, Effect, Limits, Observation, Outcome, PlannedVersion, RecordExt as _,
     Refusal, Request, Round, VersionExt as _, change, layout,
 };
+use rand::rngs::StdRng;
+use rand::{RngExt as _, SeedableRng as _};
 use weir_proto::v1::application_operation::Status;
 use weir_proto::v1::application_snapshot::Status as SnapshotStatus;
 use weir_proto::v1::{self, JobState};
 
-use crate::commands::update;
-use crate::jobs::{Code, Job, Outside};
+use super::commands::update;
+use super::jobs::{Code, Job, Outside};
 
 const LIMITS: Limits = Limits {
     rollback_window_ms: 3000,

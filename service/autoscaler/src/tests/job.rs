@@ -3,11 +3,11 @@
 //! Unlike the policy's model, it has queues, uneven key groups, a fixed overhead per slot, costs
 //! that grow with the parallelism, noise, a sink that hides its load, and rescales that take time.
 
+use crate::{Counters, Operator};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
-use weir_autoscaler::{Counters, Operator};
 
-use crate::topic::Partition;
+use super::topic::Partition;
 
 const KEY_GROUPS: usize = 128;
 /// The share of a thread that a slot uses without any records.

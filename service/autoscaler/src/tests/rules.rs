@@ -1,9 +1,9 @@
 //! One test per rule of the policy, each over several seeds.
 
-use weir_autoscaler::{Autoscaler, Counters, Objective, Observation, Obstacle, Operator, Reason};
+use crate::{Autoscaler, Counters, Objective, Observation, Obstacle, Operator, Reason};
 
-use crate::job::{Conditions, Connector, Shape};
-use crate::run::{HOUR, MINUTE, Outcome, SETTINGS, Scenario, objective};
+use super::job::{Conditions, Connector, Shape};
+use super::run::{HOUR, MINUTE, Outcome, SETTINGS, Scenario, objective};
 
 /// When the load changes in most scenarios.
 const CHANGE: u64 = 2 * MINUTE;

@@ -1,15 +1,15 @@
 //! No operation loses state or repeats output unless the user has asked for that.
 
-use weir_application::reconcile::{Command, RecordExt as _, layout, rollback_default};
+use crate::reconcile::{Command, RecordExt as _, layout, rollback_default};
 use weir_proto::v1::application_snapshot::Trigger;
 use weir_proto::v1::operation_progress::Step;
 use weir_proto::v1::restore::Kind;
 use weir_proto::v1::{self, ApplicationStatus};
 
-use crate::commands::{deploy, discard, take, update};
-use crate::failover::at_each_step;
-use crate::jobs::Code;
-use crate::world::World;
+use super::commands::{deploy, discard, take, update};
+use super::failover::at_each_step;
+use super::jobs::Code;
+use super::world::World;
 
 fn restore(kind: Kind, source: &str) -> v1::Restore {
     v1::Restore {

@@ -1,17 +1,15 @@
 //! Preconditions, versions that are planned late, and version numbers that only increase.
 
-use weir_application::reconcile::{
-    Command, Deploy, MetadataChange, RecordExt as _, Refusal, VersionExt as _,
-};
+use crate::reconcile::{Command, Deploy, MetadataChange, RecordExt as _, Refusal, VersionExt as _};
 use weir_proto::v1::application_operation::Status;
 use weir_proto::v1::application_state::Ending;
 use weir_proto::v1::{self, ApplicationStatus};
 
-use crate::commands::{deferred, deploy, update};
-use crate::failover::{at_each_step, succeeds_as};
-use crate::jobs::Code;
-use crate::operations::{STOP, assert_output_continues, succeed};
-use crate::world::World;
+use super::commands::{deferred, deploy, update};
+use super::failover::{at_each_step, succeeds_as};
+use super::jobs::Code;
+use super::operations::{STOP, assert_output_continues, succeed};
+use super::world::World;
 
 fn unplanned(code: Code) -> Command {
     let mut deploy = deferred(deploy(code, |_| ()));

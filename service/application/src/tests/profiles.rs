@@ -1,12 +1,12 @@
 //! The world asserts that a job starts from its own profile's storage, and that output stays exact.
 
+use crate::reconcile::{Command, Deploy, RecordExt as _};
 use rand::RngExt as _;
-use weir_application::reconcile::{Command, Deploy, RecordExt as _};
 use weir_proto::v1;
 
-use crate::commands::{deploy, discard, take};
-use crate::jobs::Code;
-use crate::world::World;
+use super::commands::{deploy, discard, take};
+use super::jobs::Code;
+use super::world::World;
 
 fn in_profile(profile: &str, code: Code, no_start: bool) -> Command {
     let deploy = deploy(code, |spec| spec.profile = profile.to_owned());

@@ -1,7 +1,5 @@
 //! Seeded tests of the reconciler in a simulated cluster.
 
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
-
 mod backfill;
 mod commands;
 mod failover;

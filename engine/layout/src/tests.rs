@@ -1,7 +1,9 @@
 //! What operators write is what their descriptions say, and they go on from what a migration makes of it.
 
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
-
+use crate::describe::describe_operator;
+use crate::tables::Placed;
+use crate::tables::number::GROUPS;
+use crate::{RowReader, check_operator};
 use arrow::datatypes::DataType::{Boolean, Decimal128, Float64, Int32, Int64, Utf8};
 use arrow::datatypes::{DataType, SchemaRef, TimeUnit};
 use weir_dataflow::schema::encode_schema;
@@ -9,10 +11,6 @@ use weir_dataflow::testing::{
     Harness, HarnessSnapshot, batch, call, format_rows, open_context, schema,
 };
 use weir_dataflow::{Batch, KeyedState, OperatorStates, StateTable};
-use weir_layout::describe::describe_operator;
-use weir_layout::tables::Placed;
-use weir_layout::tables::number::GROUPS;
-use weir_layout::{RowReader, check_operator};
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
 

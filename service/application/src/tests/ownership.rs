@@ -1,16 +1,16 @@
 //! A cluster loses an application, and another recovers it.
 
-use weir_application::health::without_job;
-use weir_application::reconcile::{
+use crate::health::without_job;
+use crate::reconcile::{
     Command, RecordExt as _, Refusal, relocate, set_uncertain_checkpoint, uncertain_checkpoint,
 };
 use weir_proto::v1::restore::Kind;
 use weir_proto::v1::{self, ApplicationStatus};
 
-use crate::backfill::backfill;
-use crate::commands::{deploy, take, update};
-use crate::jobs::Code;
-use crate::world::World;
+use super::backfill::backfill;
+use super::commands::{deploy, take, update};
+use super::jobs::Code;
+use super::world::World;
 
 /// Each moment of each kind of operation, and whether the application runs after it.
 fn moments() -> impl Iterator<Item = (World, bool)> {

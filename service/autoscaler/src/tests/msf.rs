@@ -1,6 +1,6 @@
 //! The autoscaling rule of Amazon Managed Service for Apache Flink.
 
-use weir_autoscaler::Objective;
+use crate::Objective;
 
 /// Doubles after 15 minutes at 75% CPU or more, and halves after 6 hours below 10%.
 #[derive(Default)]

@@ -1,13 +1,13 @@
 //! When the main() of a Flink program runs again.
 
-use weir_application::reconcile::{Command, Deploy, RecordExt as _};
+use crate::reconcile::{Command, Deploy, RecordExt as _};
 use weir_proto::v1;
 use weir_proto::v1::restore::Kind;
 
-use crate::commands::deploy;
-use crate::jobs::Code;
-use crate::operations::STOP;
-use crate::world::World;
+use super::commands::deploy;
+use super::jobs::Code;
+use super::operations::STOP;
+use super::world::World;
 
 fn program(code: Code, change: impl FnOnce(&mut Deploy)) -> Command {
     let mut deploy = deploy(code, |_| ());

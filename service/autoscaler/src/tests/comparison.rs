@@ -3,8 +3,8 @@
 
 use std::f64::consts::TAU;
 
-use crate::job::Conditions;
-use crate::run::{HOUR, MINUTE, Outcome, Scenario, objective};
+use super::job::Conditions;
+use super::run::{HOUR, MINUTE, Outcome, Scenario, objective};
 
 /// The outcomes under Weir and under MSF's rule. Both start at their minimum of 2.
 fn compare(name: &str, hours: u64, conditions: fn(u64) -> Conditions) -> (Outcome, Outcome) {

@@ -1,13 +1,13 @@
 //! The leader dies at each step of each operation, and at random.
 
+use crate::reconcile::{Command, RecordExt as _};
 use rand::RngExt as _;
-use weir_application::reconcile::{Command, RecordExt as _};
 use weir_proto::v1::application_operation::Status;
 use weir_proto::v1::{self, ApplicationStatus};
 
-use crate::commands::{deferred, deploy, discard, export, take, take_standalone, update};
-use crate::jobs::Code;
-use crate::world::World;
+use super::commands::{deferred, deploy, discard, export, take, take_standalone, update};
+use super::jobs::Code;
+use super::world::World;
 
 const SEEDS: u64 = 8;
 

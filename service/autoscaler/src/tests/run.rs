@@ -1,9 +1,9 @@
 //! Runs a scenario under a policy, and checks the policy's invariants at every step.
 
-use weir_autoscaler::{Autoscaler, Decision, Objective, Observation, Operator, Reason, Settings};
+use crate::{Autoscaler, Decision, Objective, Observation, Operator, Reason, Settings};
 
-use crate::job::{Conditions, Job, Shape};
-use crate::msf::MsfRule;
+use super::job::{Conditions, Job, Shape};
+use super::msf::MsfRule;
 
 pub const MINUTE: u64 = 60;
 pub const HOUR: u64 = 60 * MINUTE;

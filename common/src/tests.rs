@@ -1,14 +1,12 @@
 //! The users' pages list what the code has: every metric and every key of the configuration, with its default.
 
-#![allow(clippy::unwrap_used, clippy::panic)]
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
+use crate::config::{Config, TlsConfig};
 use serde_json::Value;
-use weir_common::config::{Config, TlsConfig};
 
-const METRIC_NAMES: &str = include_str!("../src/metric_names.rs");
+const METRIC_NAMES: &str = include_str!("metric_names.rs");
 const METRICS_PAGE: &str = include_str!("../../docs/reference/metrics.md");
 const ALERT_RULES: &str = include_str!("../../deploy/prometheus/weir.rules.yaml");
 const CONFIGURATION_PAGE: &str = include_str!("../../docs/reference/configuration.md");

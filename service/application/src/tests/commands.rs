@@ -1,9 +1,9 @@
 //! The requests that the tests send.
 
-use weir_application::reconcile::{Command, Deploy};
+use crate::reconcile::{Command, Deploy};
 use weir_proto::v1;
 
-use crate::jobs::Code;
+use super::jobs::Code;
 
 pub fn deploy(code: Code, change: impl FnOnce(&mut v1::ApplicationSpec)) -> Deploy {
     let mut spec = v1::ApplicationSpec {

@@ -1,15 +1,15 @@
 //! The rules of single operations.
 
-use weir_application::reconcile::{Command, Deploy, RecordExt as _, Refusal};
+use crate::reconcile::{Command, Deploy, RecordExt as _, Refusal};
 use weir_proto::v1::application_operation::Status;
 use weir_proto::v1::application_snapshot::Trigger;
 use weir_proto::v1::application_state::Ending;
 use weir_proto::v1::restore::Kind as RestoreKind;
 use weir_proto::v1::{self, ApplicationStatus};
 
-use crate::commands::{deploy, discard, take, update};
-use crate::jobs::Code;
-use crate::world::World;
+use super::commands::{deploy, discard, take, update};
+use super::jobs::Code;
+use super::world::World;
 
 pub const STOP: Command = Command::Stop { force: false };
 

@@ -1,14 +1,14 @@
 //! Resets of event time and skipped records.
 
-use weir_application::reconcile::Command;
+use crate::reconcile::Command;
 use weir_proto::v1;
 use weir_proto::v1::application_operation::Status;
 use weir_proto::v1::repair::{Kind, ResetEventTime};
 
-use crate::commands::update;
-use crate::failover::at_each_step;
-use crate::jobs::Code;
-use crate::world::World;
+use super::commands::update;
+use super::failover::at_each_step;
+use super::jobs::Code;
+use super::world::World;
 
 fn reset(to_ms: Option<i64>) -> Command {
     Command::Repair(Kind::ResetEventTime(ResetEventTime { to_ms }))

@@ -1,14 +1,14 @@
 //! Backfills that succeed, fail or are interrupted, with a leader change at each step.
 
-use weir_application::reconcile::{Command, RecordExt as _, Refusal, was_interrupted};
+use crate::reconcile::{Command, RecordExt as _, Refusal, was_interrupted};
 use weir_proto::v1::application_operation::Status;
 use weir_proto::v1::operation_progress::Step;
 use weir_proto::v1::{ApplicationStatus, JobRecord, JobState, SinkContents};
 
-use crate::commands::{deploy, update};
-use crate::failover::{at_each_step, succeeds_as};
-use crate::jobs::Code;
-use crate::world::World;
+use super::commands::{deploy, update};
+use super::failover::{at_each_step, succeeds_as};
+use super::jobs::Code;
+use super::world::World;
 
 pub fn backfill(code: Code) -> Command {
     let mut deployment = deploy(code, |_| ());
