@@ -110,7 +110,7 @@ pub trait Operator: Send {
     /// Called for the first operator of a chain, possibly several times for one barrier.
     fn before_barrier(&mut self) {}
 
-    /// The cut. Changed keyed state is written to `context.state`, or frozen as it is and written by [`Self::write_frozen`] while the stream
+    /// Takes the operator's snapshot. Changed keyed state is written to `context.state`, or frozen as it is and written by [`Self::write_frozen`] while the stream
     /// goes on: the barrier waits for this call, so it must not take longer for more state. What belongs to no key is returned.
     /// An operator that buffers for throughput only (local aggregation) emits its buffer here, before the barrier goes on.
     /// Before a handover those with keyed state are also called without a barrier, many times a second, to have their changes written.
@@ -250,7 +250,7 @@ impl OperatorInfo {
 
 /// What an operator is opened with.
 pub struct OpenContext {
-    /// Who it is.
+    /// Identifies the operator and its subtask.
     pub info: OperatorInfo,
     /// Schema of each input; none for a source.
     pub input_schemas: Vec<SchemaRef>,

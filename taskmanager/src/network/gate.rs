@@ -56,7 +56,6 @@ pub enum GateEvent {
     /// All channels have ended. `complete`: with the last watermark, so what is left is to be emitted; otherwise the sources were
     /// stopped behind a savepoint and nothing more may come out.
     EndOfData {
-        /// See above.
         complete: bool,
     },
 }

@@ -16,7 +16,7 @@ use crate::runtime::meter::Wait;
 
 /// An operator with its state.
 pub struct ChainedOperator {
-    /// Who it is.
+    /// Identifies the operator and its subtask.
     pub info: OperatorInfo,
     pub operator: Box<dyn Operator>,
     /// Its keyed state; a `NoState` if it has none.
@@ -27,7 +27,7 @@ pub struct ChainedOperator {
 
 /// What an operator has at a cut, before its files are uploaded.
 pub struct OperatorCut {
-    /// Who it is.
+    /// Identifies the operator and its subtask.
     pub info: OperatorInfo,
     /// Fingerprint of the state's layout.
     pub state_schema: String,

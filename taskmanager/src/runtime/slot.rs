@@ -39,7 +39,6 @@ pub enum SlotCommand {
         subtask: SubtaskId,
         /// What it emits.
         barrier: Barrier,
-        /// See above.
         reply: oneshot::Sender<bool>,
     },
     /// A checkpoint is complete: answers with the commits of each subtask of the region.
@@ -48,7 +47,6 @@ pub enum SlotCommand {
         region: RegionKey,
         /// Which checkpoint.
         checkpoint: CheckpointId,
-        /// See above.
         reply: oneshot::Sender<Vec<(SubtaskId, Deferred<()>)>>,
     },
     /// Everything has ended and no checkpoint is taken: answers with the cut of each subtask of the region.
@@ -57,7 +55,6 @@ pub enum SlotCommand {
         region: RegionKey,
         /// A number for the sinks.
         checkpoint: CheckpointId,
-        /// See above.
         reply: oneshot::Sender<Vec<(SubtaskId, Vec<OperatorCut>)>>,
     },
     /// A checkpoint is given up.
@@ -89,7 +86,6 @@ pub enum SlotCommand {
     Remove {
         /// Which region.
         region: RegionKey,
-        /// See above.
         reply: oneshot::Sender<Vec<Subtask>>,
     },
     /// Ends the thread.

@@ -51,7 +51,7 @@ const TICK_MS: i64 = 100;
 /// What a step did.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Progress {
-    /// Something; there may be more.
+    /// The subtask did some work, and may have more.
     Busy,
     /// There is no input.
     Idle,
