@@ -184,7 +184,6 @@ impl Outbox {
             node: self.node.clone(),
             view: Arc::clone(&self.view),
             reachable: true,
-            accepts_batches: false,
             warned_at: None,
         };
         let stop = self.links.stop.child_token();
@@ -209,8 +208,6 @@ struct Peer {
     node: mpsc::Sender<Input>,
     view: Arc<RwLock<MetaState>>,
     reachable: bool,
-    /// As of its last answer. If it was rolled back since, Raft repeats what it has ignored.
-    accepts_batches: bool,
     warned_at: Option<Instant>,
 }
 
@@ -226,11 +223,7 @@ impl Peer {
                 return;
             }
             batch::drop_superseded(&mut waiting);
-            let length = if self.accepts_batches {
-                batch::length(&waiting)
-            } else {
-                1
-            };
+            let length = batch::length(&waiting);
             let messages = Vec::from_iter(waiting.drain(..length));
             let is_snapshot = messages.iter().any(batch::is_snapshot);
             let started = Instant::now();
@@ -306,8 +299,7 @@ impl Peer {
             return false;
         };
         match client.step(request).await {
-            Ok(response) => {
-                self.accepts_batches = response.get_ref().accepts_batches;
+            Ok(_) => {
                 if !self.reachable {
                     tracing::info!(peer = self.id, %address, "job manager is reachable again");
                 }
@@ -321,7 +313,7 @@ impl Peer {
                         "failed to send a Raft message to a job manager: {}", status.message()
                     );
                 }
-                (self.reachable, self.accepts_batches) = (false, false);
+                self.reachable = false;
                 if status.code() == Code::PermissionDenied {
                     self.tell(Input::Expelled {
                         why: status.message().to_owned(),
