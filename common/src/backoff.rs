@@ -1,4 +1,4 @@
-//! Exponential delay with jitter and a limit: for retries and restarts alike.
+//! Exponential delay with jitter and a limit, for pure state machines. Calls are repeated with [`crate::retry::Retry`].
 
 use std::time::Duration;
 
@@ -16,14 +16,6 @@ pub struct Backoff {
 }
 
 impl Backoff {
-    /// For calls to a peer: 50 ms to 2 s.
-    pub const CALLS: Self = Self {
-        initial: Duration::from_millis(50),
-        max: Duration::from_secs(2),
-        multiplier: 2.0,
-        jitter: 0.3,
-    };
-
     /// Delay after `failures` failures in a row (1 = the first). `random` is uniform in 0.0..1.0.
     pub fn delay(&self, failures: u32, random: f64) -> Duration {
         let exponent = i32::try_from(failures.saturating_sub(1)).unwrap_or(i32::MAX);
@@ -32,31 +24,24 @@ impl Backoff {
         let moved = capped * (1.0 + self.jitter * (2.0 * random - 1.0));
         Duration::from_secs_f64(moved.clamp(0.0, 86_400.0))
     }
-
-    /// As [`Self::delay`], with the thread's random number.
-    pub fn delay_jittered(&self, failures: u32) -> Duration {
-        self.delay(failures, rand::random::<f64>())
-    }
-
-    /// The delays before `retries` retries, for `backon`'s retry loops.
-    pub fn delays(self, retries: u32) -> impl Iterator<Item = Duration> + Send + Sync + Unpin {
-        (1..=retries).map(move |failures| self.delay_jittered(failures))
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    const STEADY: Backoff = Backoff {
+        initial: Duration::from_millis(50),
+        max: Duration::from_secs(2),
+        multiplier: 2.0,
+        jitter: 0.0,
+    };
+
     #[test]
     fn grows_to_the_limit_and_stays() {
-        let backoff = Backoff {
-            jitter: 0.0,
-            ..Backoff::CALLS
-        };
         let delays: Vec<_> = [1, 2, 3, 100, u32::MAX]
             .iter()
-            .map(|n| backoff.delay(*n, 0.5).as_millis())
+            .map(|n| STEADY.delay(*n, 0.5).as_millis())
             .collect();
         assert_eq!(delays, [50, 100, 200, 2000, 2000]);
     }
@@ -65,7 +50,7 @@ mod tests {
     fn jitter_moves_both_ways() {
         let backoff = Backoff {
             jitter: 0.5,
-            ..Backoff::CALLS
+            ..STEADY
         };
         assert_eq!(backoff.delay(1, 0.0), Duration::from_millis(25));
         assert_eq!(backoff.delay(1, 1.0), Duration::from_millis(75));

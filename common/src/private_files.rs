@@ -1,8 +1,8 @@
 //! Creates the files and directories that hold secrets or state, so that other users cannot read them.
 
-use std::fs::{self, DirBuilder, File, OpenOptions, Permissions};
-use std::io;
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
+use std::fs::{self, DirBuilder, Permissions};
+use std::io::{self, Write};
+use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::Path;
 
 pub const FILE_MODE: u32 = 0o600;
@@ -29,16 +29,16 @@ pub fn close_directory(path: &Path) -> io::Result<()> {
     fs::set_permissions(path, Permissions::from_mode(DIRECTORY_MODE))
 }
 
-/// Creates a file for writing. An existing one is removed first, because others may have it open.
+/// Creates or replaces a file as a whole, so that neither a reader nor a crash finds a part of it.
 ///
 /// # Errors
-/// If it cannot be created.
-pub fn create_file(path: &Path) -> io::Result<File> {
-    // If this fails, so does the creation.
-    let _ = fs::remove_file(path);
-    let mut options = OpenOptions::new();
-    options.write(true).create_new(true).mode(FILE_MODE);
-    options.open(path)
+/// If it cannot be written.
+pub fn write(path: &Path, content: &[u8]) -> io::Result<()> {
+    let mut file = tempfile::NamedTempFile::new_in(path.parent().unwrap_or(path))?;
+    file.write_all(content)?;
+    file.as_file().sync_all()?;
+    file.persist(path)?;
+    Ok(())
 }
 
 /// A builder of temporary directories. Those of `tempfile` are readable by all users by default.

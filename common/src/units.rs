@@ -1,6 +1,8 @@
-//! Durations and sizes in Flink's notation, for settings, table options and the configuration file.
+//! Durations and sizes in Flink's notation, for settings, table options and the configuration file, and short forms for messages.
 
 use std::time::Duration;
+
+use unit_prefix::NumberPrefix;
 
 /// Splits '10 s' into number and unit.
 fn number_and_unit(text: &str) -> Option<(u64, String)> {
@@ -67,6 +69,38 @@ pub fn parse_bytes(text: &str) -> Result<u64, String> {
     number.checked_mul(1 << shift).ok_or_else(wanted)
 }
 
+/// At most two units, such as `450ms`, `1s 200ms`, `12s` or `2m 40s`.
+pub fn format_duration(ms: u64) -> String {
+    let step = match ms {
+        ..1000 => 1,
+        1000..10_000 => 100,
+        10_000..3_600_000 => 1000,
+        _ => 60_000,
+    };
+    let text = humantime::format_duration(Duration::from_millis(ms - ms % step)).to_string();
+    Vec::from_iter(text.split(' ').take(2)).join(" ")
+}
+
+/// Such as `512 B` or `1.5 MiB`.
+pub fn format_bytes(bytes: u64) -> String {
+    bytesize::ByteSize(bytes).to_string()
+}
+
+/// Such as `0.3`, `950` or `1.2M`.
+pub fn format_amount(amount: f64) -> String {
+    match NumberPrefix::decimal(amount) {
+        NumberPrefix::Prefixed(prefix, scaled) => format!("{scaled:.1}{prefix}"),
+        NumberPrefix::Standalone(_) if amount > 0.0 && amount < 1.0 => format!("{amount:.1}"),
+        // An empty sum is a negative zero.
+        NumberPrefix::Standalone(_) => format!("{:.0}", amount.abs()),
+    }
+}
+
+/// A fraction from 0 to 1 in percent.
+pub fn format_percent(fraction: f64) -> String {
+    format!("{:.0}%", fraction * 100.0)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -103,6 +137,19 @@ mod tests {
         ] {
             assert!(parse_duration_ms(text).is_err(), "{text}");
         }
+    }
+
+    #[test]
+    fn printed_units_are_short() {
+        assert_eq!(
+            [450, 1250, 12_400, 160_000, 7_530_000, 90_060_000].map(format_duration),
+            ["450ms", "1s 200ms", "12s", "2m 40s", "2h 5m", "1day 1h"]
+        );
+        assert_eq!([1023, 1536].map(format_bytes), ["1023 B", "1.5 KiB"]);
+        assert_eq!(
+            [-0.0, 0.3, 950.0, 264_389.0].map(format_amount),
+            ["0", "0.3", "950", "264.4k"]
+        );
     }
 
     #[test]

@@ -1,54 +1,65 @@
-//! Reads YAML in the one dialect of configuration and application files.
+//! Reads YAML: the configuration with serde, and application and test files as a tree that keeps lines and the text of scalars.
 
-mod compatibility;
+mod tree;
 
 use serde::de::DeserializeOwned;
-use serde_saphyr::{
-    DuplicateKeyPolicy, MergeKeyPolicy, NonFiniteFloatPolicy, Options, UserMessageFormatter,
-};
+use serde_saphyr::{DuplicateKeyPolicy, Error, MergeKeyPolicy, UserMessageFormatter};
 
-/// Why a text is not the expected YAML. Never quotes the line, which may hold a secret.
+pub use tree::{Entry, Node, Value, parse};
+
+const TAGGED: &str =
+    "expected a value without a YAML tag; put quotes around a value that begins with '!'";
+
+/// A mistake in a file that the caller knows. A syntax error never quotes the line, which may hold a secret.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{message}{}", line.map(|line| format!(" at line {line}")).unwrap_or_default())]
-pub struct YamlError {
-    /// Without the position.
-    pub message: String,
+#[error("{message} at line {line}")]
+pub struct Mistake {
     /// The first line is 1.
-    pub line: Option<usize>,
+    pub line: usize,
+    pub message: String,
 }
 
-impl YamlError {
-    /// Adds what usually corrects a syntax error in such a line of `text`.
-    #[must_use]
-    pub fn with_advice(self, text: &str) -> Self {
-        let Self {
-            mut message,
-            mut line,
-        } = self;
-        let is_tabbed = |source: &str| source.trim_start_matches(' ').starts_with('\t');
-        // The parser reports a tab at the value before it.
-        if let Some(before) = line
-            && message.contains("tab")
-            && let Some(skipped) = text
-                .lines()
-                .skip(before.saturating_sub(1))
-                .position(is_tabbed)
-        {
-            line = Some(before + skipped);
-        }
-        let source = line.and_then(|line| text.lines().nth(line.saturating_sub(1)));
-        let source = source.unwrap_or_default();
-        if is_tabbed(source) {
-            message.push_str("; indent with spaces instead of tabs");
-        } else if source.starts_with("```") {
-            message.push_str("; remove the Markdown code fence");
-        } else if source.contains(": *") || source.contains(": @") {
-            message.push_str("; put quotes around a value that begins with '*' or '@'");
-        } else if source.contains("{{") {
-            message.push_str("; put quotes around a value that contains braces");
-        }
-        Self { message, line }
+impl Mistake {
+    pub fn new(line: usize, message: impl Into<String>) -> Self {
+        let message = message.into();
+        Self { line, message }
     }
+}
+
+impl From<Error> for Mistake {
+    fn from(error: Error) -> Self {
+        let (line, column) = error
+            .location()
+            .map_or((1, 1), |at| (at.line(), at.column()));
+        let message = match error {
+            Error::UnsupportedTag { .. } => TAGGED.to_owned(),
+            Error::NonFiniteFloat { .. } => {
+                "the number is too large; put quotes around it if it is text".to_owned()
+            }
+            _ => error.render_with_formatter(&UserMessageFormatter).replacen(
+                &format!(" at line {line}, column {column}"),
+                "",
+                1,
+            ),
+        };
+        Self::new(line as usize, message)
+    }
+}
+
+/// Reads a file that a person has written.
+///
+/// # Errors
+/// Those of [`parse`], with the causes that the parser does not name.
+pub fn parse_file(text: &str) -> Result<Node, Mistake> {
+    parse(text, 0).map_err(|mut mistake| {
+        // Cron schedules begin with these.
+        let source = text.lines().nth(mistake.line.saturating_sub(1));
+        if source.is_some_and(|line| line.contains(": *") || line.contains(": @")) {
+            mistake.message += "; put quotes around a value that begins with '*' or '@'";
+        }
+        mistake.message += &non_breaking_space_note(text);
+        mistake
+    })
 }
 
 /// An addition to any error about `text`, or an empty string. Such spaces come with text copied from a web page, and look like others.
@@ -59,29 +70,12 @@ pub fn non_breaking_space_note(text: &str) -> String {
     })
 }
 
-impl From<serde_saphyr::Error> for YamlError {
-    fn from(error: serde_saphyr::Error) -> Self {
-        let mut message = error.render_with_formatter(&UserMessageFormatter);
-        let location = error.location();
-        if let Some(at) = &location {
-            let place = format!(" at line {}, column {}", at.line(), at.column());
-            message = message.replacen(&place, "", 1);
-        }
-        if matches!(error, serde_saphyr::Error::UnsupportedTag { .. }) {
-            message = "expected a value without a YAML tag; put quotes around a value that begins \
-                       with '!'"
-                .to_owned();
-        }
-        Self {
-            message,
-            line: location.and_then(|at| usize::try_from(at.line()).ok()),
-        }
-    }
-}
-
-/// `yes`, `007` and `1_000` are text, and `<<` is an ordinary key.
-fn options() -> Options {
-    serde_saphyr::options! {
+/// Reads a text with one document. `yes`, `007` and `1_000` are text, and `<<` is an ordinary key.
+///
+/// # Errors
+/// If the text is not YAML or does not have the form of `T`.
+pub fn from_str<T: DeserializeOwned>(text: &str) -> Result<T, Mistake> {
+    let options = serde_saphyr::options! {
         strict_booleans: true,
         leading_zero_numbers_as_strings: true,
         underscored_numbers_as_strings: true,
@@ -89,29 +83,34 @@ fn options() -> Options {
         reject_unsupported_tags: true,
         merge_keys: MergeKeyPolicy::AsOrdinary,
         duplicate_keys: DuplicateKeyPolicy::LastWins,
-        non_finite_float_policy: NonFiniteFloatPolicy::PassThrough,
         with_snippet: false,
+    };
+    Ok(serde_saphyr::from_str_with_options(text, options)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn common_syntax_errors_name_their_cause() {
+        for (text, cause) in [
+            ("```yaml\na: 1\n```", "unexpected character"),
+            ("a:\u{a0}1\nb: 2", "non-breaking"),
+            ("a:\n\t- b: 1", "tab"),
+            ("a: */5 * * * *", "put quotes around"),
+        ] {
+            let mistake = parse_file(text).unwrap_err();
+            assert!(mistake.message.contains(cause), "{mistake}");
+        }
     }
-}
 
-/// Reads a text with one document.
-///
-/// # Errors
-/// If the text is not YAML or does not have the form of `T`.
-pub fn from_str<T: DeserializeOwned>(text: &str) -> Result<T, YamlError> {
-    Ok(serde_saphyr::from_str_with_options(
-        &compatibility::adapted(text),
-        options(),
-    )?)
-}
-
-/// Reads all documents that are not empty.
-///
-/// # Errors
-/// As [`from_str`].
-pub fn documents<T: DeserializeOwned>(text: &str) -> Result<Vec<T>, YamlError> {
-    Ok(serde_saphyr::from_multiple_with_options(
-        &compatibility::adapted(text),
-        options(),
-    )?)
+    #[test]
+    fn text_that_overflows_as_a_number_needs_quotes() {
+        let mistake = from_str::<serde_json::Value>("a: 1\nb: 12e45678").unwrap_err();
+        assert_eq!(
+            mistake.to_string(),
+            "the number is too large; put quotes around it if it is text at line 2"
+        );
+    }
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use anyhow::{Context as _, bail};
 use serde_json::json;
 use weir_common::config::Config;
+use weir_common::units::format_bytes;
 use weir_proto::v1;
 use weir_proto::v1::application_operation::Status;
 use weir_status::application as json;
@@ -18,7 +19,6 @@ use super::wait::Command;
 use crate::args::NameArgs;
 use crate::args::{ClusterCommand, OutputFormat};
 use crate::output::terminal::{confirm_deletion, notice, printable};
-use crate::output::units::bytes;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -98,7 +98,7 @@ pub async fn export(config: &Config, args: ExportSnapshotArgs) -> anyhow::Result
         if let Some(percent) = (100 * export.done_bytes).checked_div(export.total_bytes) {
             progress.show(&format!(
                 "converted {percent}% of {}",
-                bytes(export.total_bytes)
+                format_bytes(export.total_bytes)
             ));
         }
         tokio::time::sleep(POLL_INTERVAL).await;

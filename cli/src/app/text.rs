@@ -5,6 +5,7 @@ use serde_json::Value;
 use weir_application::health::without_stack_frames;
 use weir_application::reconcile::VersionExt as _;
 use weir_application::spec::SpecExt;
+use weir_common::units::{format_bytes, format_duration};
 use weir_proto::v1;
 use weir_proto::v1::application_health::Condition;
 use weir_proto::v1::application_operation::{Kind, Status};
@@ -16,7 +17,6 @@ use crate::client::jobs::state_name;
 use crate::output::listing::{fit, lines, table, time, with_command_apart, wrap};
 use crate::output::row_problems;
 use crate::output::terminal::{Stream, notice, printable};
-use crate::output::units::{bytes, duration};
 
 const DEFAULT_COLUMNS: usize = 80;
 
@@ -63,7 +63,7 @@ pub fn applications(applications: &[v1::ApplicationSummary]) -> String {
             } else {
                 summary.parallelism.to_string()
             }),
-            Cell::new(summary.lag_ms.map_or_else(dash, duration)),
+            Cell::new(summary.lag_ms.map_or_else(dash, format_duration)),
         ]);
     }
     render_named(table)
@@ -103,7 +103,10 @@ pub fn status(response: &v1::GetApplicationResponse) -> String {
         ("health", words(condition_name(&health))),
         ("  cause", health.cause),
         ("  next step", health.next_step),
-        ("lag", summary.lag_ms.map(duration).unwrap_or_default()),
+        (
+            "lag",
+            summary.lag_ms.map(format_duration).unwrap_or_default(),
+        ),
         ("profile", summary.profile.clone()),
         ("code", spec.code.clone()),
         ("parallelism", parallelism(&summary, &spec)),
@@ -120,7 +123,7 @@ pub fn status(response: &v1::GetApplicationResponse) -> String {
     fields.extend(response.replication_slots.iter().map(|slot| {
         let retained = slot.retained_bytes.map_or_else(
             || "the server's log if it exists (checked only while the job runs)".to_owned(),
-            |size| format!("{} of log", bytes(size)),
+            |size| format!("{} of log", format_bytes(size)),
         );
         (
             "replication slot",
@@ -153,7 +156,8 @@ fn backups(
     response: &v1::GetApplicationResponse,
     spec: &v1::ApplicationSpec,
 ) -> Vec<(&'static str, String)> {
-    let describe = |name: &str, size, ms| format!("{name}, {}, {}", bytes(size), ago(response, ms));
+    let describe =
+        |name: &str, size, ms| format!("{name}, {}, {}", format_bytes(size), ago(response, ms));
     let mut fields = Vec::new();
     let checkpoints = response.job.iter().flat_map(|job| &job.checkpoints);
     let checkpoints = checkpoints.filter(|it| !it.savepoint);
@@ -179,13 +183,14 @@ fn backups(
 
 fn ago(response: &v1::GetApplicationResponse, time_ms: i64) -> String {
     let age_ms = u64::try_from(response.now_ms.saturating_sub(time_ms)).unwrap_or(0);
-    format!("{} ago", duration(age_ms))
+    format!("{} ago", format_duration(age_ms))
 }
 
 fn parallelism(summary: &v1::ApplicationSummary, spec: &v1::ApplicationSpec) -> String {
     let mut text = summary.parallelism.to_string();
     if let Some(policy) = spec.autoscaling_policy() {
-        let max_lag = duration(u64::try_from(policy.max_lag.as_millis()).unwrap_or(u64::MAX));
+        let max_lag =
+            format_duration(u64::try_from(policy.max_lag.as_millis()).unwrap_or(u64::MAX));
         let (min, max) = (policy.min, policy.max);
         text += &format!(", autoscaling from {min} to {max} for a lag below {max_lag}");
     }
@@ -266,7 +271,7 @@ pub fn history(response: &v1::GetHistoryResponse, progress: &str) -> String {
         operations.add_row([
             operation.id.to_string(),
             time(operation.started_ms),
-            took.map_or_else(|_| dash(), duration),
+            took.map_or_else(|_| dash(), format_duration),
             result(operation),
             printable(&details.join("\n")),
         ]);
@@ -336,7 +341,7 @@ pub fn standalone_snapshots(snapshots: &[v1::StandaloneSnapshot]) -> String {
 
 fn size_or_status(snapshot: &v1::ApplicationSnapshot) -> String {
     match snapshot.status() {
-        v1::application_snapshot::Status::Ready => bytes(snapshot.state_bytes),
+        v1::application_snapshot::Status::Ready => format_bytes(snapshot.state_bytes),
         status => words(short(status.as_str_name())),
     }
 }

@@ -7,6 +7,7 @@ use anyhow::{Context, anyhow};
 use serde_json::{Value, json};
 use weir_common::config::Config;
 use weir_common::problem::{ErrorCode, Problem};
+use weir_common::units::format_duration;
 use weir_proto::v1;
 use weir_proto::v1::application_operation::{Kind, Status};
 use weir_status::application as json;
@@ -18,7 +19,6 @@ use super::text;
 use crate::args::NameArgs;
 use crate::args::OutputFormat;
 use crate::output::errors::{Interrupted, reported};
-use crate::output::units::duration;
 use crate::process::Interrupts;
 
 /// Keeps the loop from spinning if the service answers without waiting.
@@ -80,7 +80,7 @@ impl Command {
             ended = self.poll(operation) => ended.map(Some),
             () = interrupts.next() => Err(interruption),
             () = tokio::time::sleep(timeout) => {
-                let waited = duration(u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX));
+                let waited = format_duration(u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX));
                 Err(Problem::new(ErrorCode::Timeout, format!("timed out after {waited}; {continues}")).into())
             }
         }

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use weir_common::clock::Clock;
+use weir_common::units::format_duration;
 use weir_proto::v1;
 use weir_taskmanager::KeptMeters;
 
-use super::units::duration;
 use crate::output::terminal::{notice, printable};
 
 /// Prints the problems and the connectors' warnings of the jobs that have run in this process.
@@ -39,7 +39,7 @@ pub fn fields(job: &v1::GetJobResponse) -> Vec<(&'static str, String)> {
     let mut fields = Vec::new();
     for problem in &job.row_problems {
         let example = problem.example.clone().unwrap_or_default();
-        let age = duration(problem.age_ms);
+        let age = format_duration(problem.age_ms);
         fields.extend([
             ("row problem", format!("{} ({age} ago)", problem.cause)),
             ("  example", example.record),

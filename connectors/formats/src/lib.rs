@@ -37,7 +37,7 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions};
 use arrow::datatypes::SchemaRef;
 pub use cdc::{CANAL, DEBEZIUM, Dialect, MAXWELL, is_of_value};
-pub use csv::{CsvLine, CsvLines};
+pub use csv::{CSV_DELIMITERS, CsvLine, CsvLines};
 pub use layout::Layout;
 pub use nulled::NulledField;
 pub use problems::DecodeProblems;

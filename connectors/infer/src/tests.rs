@@ -182,7 +182,12 @@ fn csv_is_read_as_spreadsheets_save_it() {
     ] {
         check(text, &[columns]);
         check(
-            Vec::from_iter(text.encode_utf16().flat_map(u16::to_le_bytes)),
+            Vec::from_iter(
+                "\u{feff}"
+                    .encode_utf16()
+                    .chain(text.trim_start_matches('\u{feff}').encode_utf16())
+                    .flat_map(u16::to_le_bytes),
+            ),
             &[columns],
         );
     }

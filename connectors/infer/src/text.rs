@@ -1,7 +1,6 @@
 //! Finds the charset and the format of text.
 
 use encoding_rs::{Encoding, UTF_8, WINDOWS_1252};
-use weir_common::text::Signature;
 use weir_connectors_formats::json::JsonRows;
 use weir_dataflow::{Error, Result};
 
@@ -102,17 +101,16 @@ fn guess_charset(heads: &[Head]) -> Result<Option<&'static str>> {
         is_whole,
     } in heads
     {
-        match Signature::of(bytes) {
-            Signature::Utf8 | Signature::Utf16(_) => continue,
-            Signature::UnmarkedUtf16(order) => return Ok(Some(order.name())),
-            Signature::None if !bytes.iter().take(64).any(|byte| *byte == 0) => {}
-            Signature::None | Signature::Utf32 => {
-                return Err(Error::Data(format!(
-                    "file {url} is neither Avro, Parquet nor text in a supported charset, or it has NUL \
-                     characters; save a spreadsheet as CSV in UTF-8, and \
-                     extract an archive"
-                )));
-            }
+        let (start, ..) = UTF_8.decode(&bytes[..bytes.len().min(64)]);
+        if start.contains('\0') {
+            return Err(Error::Data(format!(
+                "file {url} is neither Avro, Parquet nor text in a supported charset, or it has NUL \
+                 characters; save a spreadsheet as CSV in UTF-8, and extract an archive. For UTF-16 \
+                 without a byte order mark, set '{CHARSET}' to 'UTF-16LE' or 'UTF-16BE'"
+            )));
+        }
+        if Encoding::for_bom(bytes).is_some() {
+            continue;
         }
         has_utf8 |= bytes.utf8_chunks().any(|chunk| !chunk.valid().is_ascii());
         // The sample can end in the middle of a character.

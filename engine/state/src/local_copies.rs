@@ -13,9 +13,9 @@ use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
+use tempfile::NamedTempFile;
 use tokio::fs::File;
 use weir_common::private_files;
 use weir_proto::v1;
@@ -79,21 +79,24 @@ impl LocalCopies {
         })?;
         let fetched = transfers.run(missing, |file: &v1::FileRef| async move {
             let copy = self.path(&file.path);
-            // Under a name of its own until it is whole: another call may be fetching the same file.
-            let partial = Partial::of(&copy);
-            let found = base
-                .get_to_file(&file.path, file.size_bytes, &partial.0)
-                .await?;
-            found.expect(file, || base.url_of(&file.path))?;
-            // Else the first sync of the database that is opened on them would wait for all of them.
-            let synced = async { File::open(&partial.0).await?.sync_data().await }.await;
-            let renamed = synced.and_then(|()| std::fs::rename(&partial.0, &copy));
-            let metadata = renamed.and_then(|()| copy.metadata()).map_err(|error| {
+            let failed = |error: std::io::Error| {
                 StateError::local(
                     format!("failed to keep a local copy of {}", copy.display()),
                     &error,
                 )
-            })?;
+            };
+            // Under a name of its own until it is whole: another call may be fetching the same file.
+            let partial = NamedTempFile::new_in(&self.folder)
+                .map_err(failed)?
+                .into_temp_path();
+            let found = base
+                .get_to_file(&file.path, file.size_bytes, &partial)
+                .await?;
+            found.expect(file, || base.url_of(&file.path))?;
+            // Else the first sync of the database that is opened on them would wait for all of them.
+            let synced = async { File::open(&partial).await?.sync_data().await }.await;
+            let renamed = synced.and_then(|()| Ok(partial.persist(&copy)?));
+            let metadata = renamed.and_then(|()| copy.metadata()).map_err(failed)?;
             self.know(copy, &metadata, found);
             Ok(file.size_bytes)
         })?;
@@ -198,24 +201,6 @@ impl LocalCopies {
                 self.remove(&path);
             }
         }
-    }
-}
-
-/// A file that is being fetched. What is left of it under this name goes away with this.
-struct Partial(PathBuf);
-
-impl Partial {
-    fn of(copy: &Path) -> Self {
-        static NEXT: AtomicU64 = AtomicU64::new(0);
-        let number = NEXT.fetch_add(1, Ordering::Relaxed);
-        Self(copy.with_extension(format!("{number}.partial")))
-    }
-}
-
-impl Drop for Partial {
-    fn drop(&mut self) {
-        // Usually it has its final name by now.
-        let _ = std::fs::remove_file(&self.0);
     }
 }
 

@@ -6,8 +6,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use weir_application::reconcile::{Effect, Outcome, RecordExt as _, layout};
-use weir_common::backoff::Backoff;
 use weir_common::problem::{ErrorCode, Problem};
+use weir_common::retry::Retry;
 use weir_job::rescale::Rescale;
 use weir_planning::replaced;
 
@@ -22,10 +22,7 @@ use crate::storage::backup::guard::{self, Check};
 use crate::storage::files::StorageError;
 use crate::storage::{Candidate, CollectError};
 
-const RETRIES: Backoff = Backoff {
-    max: Duration::from_secs(10),
-    ..Backoff::CALLS
-};
+const RETRIES: Retry = Retry::new(Duration::from_millis(50), Duration::from_secs(10));
 
 /// Why one try of an effect has not succeeded.
 #[derive(Debug)]
@@ -153,7 +150,7 @@ impl Site {
                         tracing::warn!(application = %self.name, "retrying: {cause}");
                     }
                     *shared.lock() = Outcome::Pending(cause);
-                    tokio::time::sleep(RETRIES.delay_jittered(failures)).await;
+                    tokio::time::sleep(RETRIES.delay(failures)).await;
                 }
             }
         };

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tonic::{Code, Status};
-use weir_common::backoff::Backoff;
+use weir_common::retry::Retry;
 use weir_proto::v1;
 
 use crate::cluster::Cluster;
@@ -46,7 +46,7 @@ pub async fn watch(cluster: Arc<Cluster>, id: String, address: String, profile: 
             failures = 0;
         }
         failures += 1;
-        tokio::time::sleep(Backoff::CALLS.delay_jittered(failures)).await;
+        tokio::time::sleep(Retry::CALLS.delay(failures)).await;
     }
 }
 

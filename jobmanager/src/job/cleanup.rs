@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use weir_common::backoff::Backoff;
 use weir_common::ids::JobId;
+use weir_common::retry::Retry;
 use weir_proto::v1;
 use weir_proto::v1::meta_command::Command;
 use weir_snapshot::store::CALL_TIMEOUT;
@@ -20,10 +20,7 @@ use crate::storage::{Candidate, Collected};
 
 /// A write that was in progress can still take effect this long after the end of its job.
 const LATE_WRITES: Duration = CALL_TIMEOUT.saturating_add(Duration::from_secs(30));
-const PROPOSAL_RETRIES: Backoff = Backoff {
-    max: Duration::from_secs(15),
-    ..Backoff::CALLS
-};
+const PROPOSAL_RETRIES: Retry = Retry::new(Duration::from_millis(50), Duration::from_secs(15));
 
 #[derive(Default)]
 pub(super) struct Cleanup {
@@ -171,11 +168,10 @@ impl Jobs {
 
     /// Retries until the term ends.
     async fn record_deletion(&self, command: Command) {
-        let mut failures = 0_u32;
-        while let Err(ProposeError::Unknown(reason)) = self.term.propose(command.clone()).await {
-            tracing::debug!("failed to record a deletion, retrying: {reason}");
-            failures = failures.saturating_add(1);
-            tokio::time::sleep(PROPOSAL_RETRIES.delay_jittered(failures)).await;
+        let propose = || self.term.propose(command.clone());
+        let is_unknown = |error: &ProposeError| matches!(error, ProposeError::Unknown(_));
+        if let Err(error) = PROPOSAL_RETRIES.run(propose, is_unknown).await {
+            tracing::debug!("failed to record a deletion: {error}");
         }
     }
 }

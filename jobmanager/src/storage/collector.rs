@@ -7,7 +7,7 @@ mod rules;
 use std::time::Duration;
 
 use weir_application::reconcile::RecordExt as _;
-use weir_common::backoff::Backoff;
+use weir_common::retry::Retry;
 use weir_snapshot::SnapshotError;
 
 pub use candidate::Candidate;
@@ -18,10 +18,7 @@ use super::{Storage, holds};
 use rules::{OtherClusters, Protections, Verdict, decide};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-const RETRIES: Backoff = Backoff {
-    max: Duration::from_secs(10),
-    ..Backoff::CALLS
-};
+const RETRIES: Retry = Retry::new(Duration::from_millis(50), Duration::from_secs(10));
 const TRIES_PER_WARNING: u32 = 10;
 /// Running jobs drop checkpoints all the time, so they share one scan for the applications of other clusters.
 const SHARED_SCAN_AGE: Duration = Duration::from_secs(60);
@@ -90,7 +87,7 @@ impl Storage {
                 );
             }
             report(reason);
-            tokio::time::sleep(RETRIES.delay_jittered(tries)).await;
+            tokio::time::sleep(RETRIES.delay(tries)).await;
         }
     }
 

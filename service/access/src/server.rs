@@ -1,7 +1,7 @@
 //! Sets up access control for a job manager or task manager.
 
 use std::collections::BTreeMap;
-use std::io::{self, Write};
+use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
@@ -171,12 +171,7 @@ fn create_token(directory: &Path, path: &Path) -> io::Result<()> {
         .fill(&mut bytes)
         .map_err(io::Error::other)?;
     private_files::create_directory(directory)?;
-    // A crash must not leave a partial token.
-    let temporary = path.with_extension("tmp");
-    let mut file = private_files::create_file(&temporary)?;
-    writeln!(file, "{}", hex::encode(bytes))?;
-    file.sync_all()?;
-    std::fs::rename(temporary, path)
+    private_files::write(path, (hex::encode(bytes) + "\n").as_bytes())
 }
 
 #[cfg(test)]

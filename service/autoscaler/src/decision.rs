@@ -2,9 +2,10 @@
 
 use std::fmt;
 
+use weir_common::units::{format_amount, format_duration, format_percent};
+
 use crate::lag::Lag;
 use crate::obstacle::Obstacle;
-use crate::units::{Count, Millis, Percent};
 
 /// Displayed as one line: the action, its reason and the measurements behind it.
 #[derive(Debug, Clone, PartialEq)]
@@ -102,21 +103,28 @@ impl fmt::Display for Decision {
             std::cmp::Ordering::Equal => write!(f, "hold at {from}: {reason}")?,
         }
         let lag = self.lag.as_ref();
-        let lag = lag.map_or_else(|| "unknown".to_owned(), |it| Millis(it.ms).to_string());
+        let lag = lag.map_or_else(|| "unknown".to_owned(), |it| format_duration(it.ms));
         let Some(inputs) = &self.inputs else {
             return write!(f, " (lag {lag})");
         };
-        write!(f, " (lag {lag}, objective {}, ", Millis(inputs.max_lag_ms))?;
+        write!(
+            f,
+            " (lag {lag}, objective {}, ",
+            format_duration(inputs.max_lag_ms)
+        )?;
         match inputs.input {
             Some(input) => write!(
                 f,
                 "backlog {}, input {}/s",
-                Count(inputs.backlog),
-                Count(input)
+                format_amount(inputs.backlog),
+                format_amount(input)
             )?,
             None => f.write_str("input unknown")?,
         }
-        let (read, load) = (Count(inputs.read), Percent(inputs.utilization));
+        let (read, load) = (
+            format_amount(inputs.read),
+            format_percent(inputs.utilization),
+        );
         write!(
             f,
             ", read {read}/s, load {load}, busiest '{}')",
@@ -137,7 +145,7 @@ impl fmt::Display for Reason {
                 write!(
                     f,
                     "the rescale to {to} failed; next try in {}",
-                    Millis(*retry_in_ms)
+                    format_duration(*retry_in_ms)
                 )
             }
             Self::Steady => f.write_str("the parallelism fits the load"),
@@ -157,10 +165,10 @@ impl fmt::Display for Reason {
             } => write!(
                 f,
                 "scaling down to {needed} in {} if the load stays low",
-                Millis(*remaining_ms)
+                format_duration(*remaining_ms)
             ),
             Self::Underloaded { for_ms } => {
-                write!(f, "the load has been low for {}", Millis(*for_ms))
+                write!(f, "the load has been low for {}", format_duration(*for_ms))
             }
         }
     }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::units::{Millis, Percent};
+use weir_common::units::{format_duration, format_percent};
 
 /// Displayed as the cause and a remedy.
 #[derive(Debug, Clone, PartialEq)]
@@ -54,7 +54,7 @@ impl fmt::Display for Obstacle {
                     true => "a hot partition; spread the records over more partitions or shards",
                     false => "a hot key; use a key with more evenly distributed values",
                 };
-                let share = Percent(*share);
+                let share = format_percent(*share);
                 write!(f, "subtask {subtask} of '{operator}' gets {share} of the records because of {remedy}")
             }
             Self::Splits { operator, splits } => write!(
@@ -81,7 +81,7 @@ impl fmt::Display for Obstacle {
                     true => "is throttled by its external system; raise that system's capacity",
                     false => "did not get faster; check for a hot key or task managers without free CPU",
                 };
-                let retry = Millis(*retry_in_ms);
+                let retry = format_duration(*retry_in_ms);
                 write!(f, "parallelism {tried} did not help (next try in {retry}): '{operator}' {cause}")
             }
             Self::NoGain => f.write_str(

@@ -11,17 +11,14 @@ use tonic::body::Body;
 use tonic::metadata::MetadataValue;
 use tonic::{Code, Status};
 use tower::Service;
-use weir_common::backoff::Backoff;
 use weir_common::problem::{ErrorCode, Problem};
+use weir_common::retry::Retry;
 
 use crate::Attempts;
 use crate::leader::{LeaderChange, leader_of};
 use crate::methods::Method;
 
-const PAUSE: Backoff = Backoff {
-    max: Duration::from_millis(500),
-    ..Backoff::CALLS
-};
+const PAUSE: Retry = Retry::new(Duration::from_millis(50), Duration::from_millis(650));
 /// Retries are silent for this long, which covers a redirect and most leader elections.
 const FIRST_REPORT: Duration = Duration::from_secs(1);
 const REPORT_INTERVAL: Duration = Duration::from_secs(5);
@@ -106,7 +103,7 @@ impl Patience {
                 next_report = now + REPORT_INTERVAL;
             }
             failures += 1;
-            tokio::time::sleep(PAUSE.delay_jittered(failures)).await;
+            tokio::time::sleep(PAUSE.delay(failures)).await;
         }
     }
 

@@ -2,13 +2,14 @@
 
 use std::path::Path;
 
+use weir_common::yaml::Mistake;
 use weir_connectors_api::ConnectorRegistry;
 use weir_proto::v1;
 use weir_session::preview::Preview;
 use weir_taskmanager::FunctionHost;
 
 use crate::diff::difference;
-use crate::error::{Mistake, Result, TrialError};
+use crate::error::{InFile, Result, TrialError, unknown};
 use crate::file::{Action, Case, Content, TableRows};
 use crate::given::{Given, Input};
 use crate::job::Job;
@@ -96,8 +97,7 @@ impl<'a> Trial<'a> {
             else {
                 let known = sinks.tables.iter().map(|table| table.name.as_str());
                 return Err(
-                    Mistake::unknown(expected.line, "sink table", &expected.table, known)
-                        .in_file(file),
+                    unknown(expected.line, "sink table", &expected.table, known).in_file(file)
                 );
             };
             if let Some(text) = difference(table, &Rows::load(expected, file, None)?)? {

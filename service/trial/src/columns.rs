@@ -16,11 +16,11 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use chrono::{DateTime, Utc};
 use weir_common::convert::{self, Misfit, Rounding};
+use weir_common::yaml::{Mistake, Node, Value};
 use weir_dataflow::types::LogicalType;
 use weir_dataflow::variant;
 
-use crate::error::Mistake;
-use crate::tree::Node;
+use crate::error::check_keys;
 
 /// `None` is NULL.
 type Cells<'a> = [Option<&'a Node>];
@@ -34,7 +34,7 @@ pub(crate) fn instant(text: &str) -> Option<DateTime<Utc>> {
 pub(crate) fn check_names(row: &Node, fields: &Fields, extra: Option<&str>) -> Result<(), Mistake> {
     let names = fields.iter().map(|field| field.name().as_str());
     let extra = extra.filter(|key| row.get(key).is_some());
-    row.check_keys("column", &names.chain(extra).collect::<Vec<_>>())?;
+    check_keys(row, "column", &names.chain(extra).collect::<Vec<_>>())?;
     fields.iter().try_for_each(|field| {
         row.get(field.name())
             .map_or(Ok(()), |node| check_nested(node, field))
@@ -103,7 +103,7 @@ fn column(cells: &Cells<'_>, field: &Field) -> Result<ArrayRef, Mistake> {
     let nulls = Some(cells.iter().map(Option::is_some).collect::<NullBuffer>());
     match field.data_type() {
         data_type if variant::is_variant(data_type) => {
-            let texts = cells.iter().map(|cell| cell.map(Node::to_json));
+            let texts = cells.iter().map(|cell| cell.map(to_json));
             let texts: ArrayRef = Arc::new(texts.collect::<StringArray>());
             variant::from_text(&texts, data_type)
                 .map_err(|error| Mistake::new(first.line, error.to_string()))
@@ -233,6 +233,27 @@ fn scalars(texts: Vec<Option<&str>>, data_type: &DataType) -> Result<ArrayRef, A
     }
 }
 
+/// A scalar is a string if it is quoted or is not JSON.
+fn to_json(node: &Node) -> String {
+    let string = |text: &str| serde_json::Value::from(text).to_string();
+    match &node.value {
+        Value::Null => "null".to_owned(),
+        Value::Text(text)
+            if node.is_quoted || serde_json::from_str::<serde_json::Value>(text).is_err() =>
+        {
+            string(text)
+        }
+        Value::Text(json) => json.to_string(),
+        Value::List(items) => format!("[{}]", Vec::from_iter(items.iter().map(to_json)).join(",")),
+        Value::Mapping(entries) => {
+            let members = entries
+                .iter()
+                .map(|entry| format!("{}:{}", string(&entry.key), to_json(&entry.node)));
+            format!("{{{}}}", Vec::from_iter(members).join(","))
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use LogicalType as T;
@@ -241,7 +262,7 @@ mod tests {
     use super::*;
 
     fn printed(text: &str, sql_type: &T) -> Result<String, Mistake> {
-        let node = crate::tree::parse(text, 0)?;
+        let node = weir_common::yaml::parse(text, 0)?;
         let field = LogicalField::nullable(sql_type.clone()).to_field("a");
         check_nested(&node, &field)?;
         let values = column(&[Some(&node), None], &field)?;

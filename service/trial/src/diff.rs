@@ -4,12 +4,12 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use arrow::datatypes::{Field, Schema};
+use weir_common::yaml::{self, Node, Value};
 use weir_session::result_table::Row;
 
 use crate::error::Result;
 use crate::rows::Rows;
 use crate::sinks::{SinkTable, Style, json_members};
-use crate::tree::{self, Node, Value};
 
 /// Of the missing rows, and again of the unexpected ones.
 const SHOWN_MAX: usize = 50;
@@ -72,7 +72,7 @@ pub(crate) fn without<'a>(rows: &'a [Row], others: &[Row]) -> Vec<&'a Row> {
 fn comparable(row: &[Option<String>]) -> Row {
     let normalized = |json: &str| {
         if json.starts_with(['[', '{'])
-            && let Ok(node) = tree::parse(json, 0)
+            && let Ok(node) = yaml::parse(json, 0)
         {
             sorted(&node)
         } else {

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use weir_common::yaml::{Mistake, Node};
 use weir_session::values::ValueError;
 
 pub(crate) type Result<T, E = TrialError> = std::result::Result<T, E>;
@@ -44,36 +45,37 @@ impl TrialError {
     }
 }
 
-/// A mistake in a file that the caller knows.
-#[derive(Debug)]
-pub(crate) struct Mistake {
-    pub line: usize,
-    pub message: String,
+pub(crate) trait InFile {
+    fn in_file(self, file: &Path) -> TrialError;
 }
 
-impl Mistake {
-    pub fn new(line: usize, message: impl Into<String>) -> Self {
-        let message = message.into();
-        Self { line, message }
-    }
-
-    /// `what` is a noun such as "column".
-    pub fn unknown<'a>(
-        line: usize,
-        what: &str,
-        name: &str,
-        known: impl IntoIterator<Item = &'a str>,
-    ) -> Self {
-        let advice = advice(name, known);
-        Self::new(line, format!("unknown {what} '{name}'; {advice}"))
-    }
-
-    pub fn in_file(self, file: &Path) -> TrialError {
+impl InFile for Mistake {
+    fn in_file(self, file: &Path) -> TrialError {
         TrialError::Invalid {
             file: file.to_owned(),
             line: self.line,
             message: self.message,
         }
+    }
+}
+
+/// `what` is a noun such as "column".
+pub(crate) fn unknown<'a>(
+    line: usize,
+    what: &str,
+    name: &str,
+    known: impl IntoIterator<Item = &'a str>,
+) -> Mistake {
+    let advice = advice(name, known);
+    Mistake::new(line, format!("unknown {what} '{name}'; {advice}"))
+}
+
+/// Fails unless `node` is a mapping with only `known` keys. `what` is the noun for a key.
+pub(crate) fn check_keys(node: &Node, what: &str, known: &[&str]) -> Result<(), Mistake> {
+    let mut entries = node.entries()?.iter();
+    match entries.find(|entry| !known.contains(&entry.key.as_str())) {
+        Some(entry) => Err(unknown(entry.line, what, &entry.key, known.iter().copied())),
+        None => Ok(()),
     }
 }
 

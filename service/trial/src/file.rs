@@ -5,10 +5,10 @@ mod inline;
 use std::path::{Path, PathBuf};
 
 use weir_common::units::parse_duration;
+use weir_common::yaml::{self, Entry, Mistake, Node};
 
 use crate::columns::instant;
-use crate::error::{Mistake, Result, TrialError};
-use crate::tree::{self, Entry, Node};
+use crate::error::{InFile, Result, TrialError, check_keys, unknown};
 
 /// 2100-01-01, so that given rows do not lie in the future.
 const START_MS: i64 = 4_102_444_800_000;
@@ -80,8 +80,8 @@ impl TestFile {
     }
 
     fn parse(text: &str, path: &Path) -> Result<Self, Mistake> {
-        let root = tree::parse_file(text)?;
-        root.check_keys("field", &FIELDS)?;
+        let root = yaml::parse_file(text)?;
+        check_keys(&root, "field", &FIELDS)?;
         let mut properties = Vec::new();
         for group in section(&root, "properties")? {
             properties.extend(assignments(
@@ -132,7 +132,8 @@ fn cases(root: &Node, application: Option<&Node>, file: &Path) -> Result<Vec<Cas
 }
 
 fn case(node: &Node, default: Option<&Node>, file: &Path) -> Result<Case, Mistake> {
-    node.check_keys(
+    check_keys(
+        node,
         "field",
         &["name", "application", "given", "steps", "expect"],
     )?;
@@ -193,7 +194,7 @@ impl Timeline<'_> {
                 "processing_time" => Action::ProcessingTime {
                     time_ms: self.advance(node)?,
                 },
-                _ => return Err(Mistake::unknown(*line, "field", key, STEP_FIELDS)),
+                _ => return Err(unknown(*line, "field", key, STEP_FIELDS)),
             };
             self.steps.push(Step {
                 line: *line,

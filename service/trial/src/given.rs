@@ -7,12 +7,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use arrow::datatypes::SchemaRef;
+use weir_common::yaml::Mistake;
 use weir_connectors_api::ConnectorRegistry;
 use weir_dataflow::{Batch, RowKind, SourceEvent};
 use weir_job::deletions::needed_columns;
 use weir_proto::v1;
 
-use crate::error::{Mistake, Result, TrialError};
+use crate::error::{InFile, Result, TrialError};
 use crate::file::{Case, Content, TableRows};
 use crate::job::Job;
 use crate::replacements::{Feed, Lookup};

@@ -18,7 +18,6 @@ mod rows;
 mod sinks;
 mod sources;
 mod table_file;
-mod tree;
 
 pub use case::Trial;
 pub use compare::{Version, compare, results};

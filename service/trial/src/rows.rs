@@ -3,14 +3,14 @@
 use std::path::{Path, PathBuf};
 
 use arrow::datatypes::{Fields, SchemaRef};
+use weir_common::yaml::{self, Mistake, Node};
 use weir_dataflow::schema::rows_of;
 use weir_dataflow::{Batch, RowKind};
 
 use crate::columns::{check_names, columns};
-use crate::error::{Mistake, Result};
+use crate::error::{InFile, Result, unknown};
 use crate::file::{Content, TableRows};
 use crate::sinks::{Style, json_members};
-use crate::tree::{self, Node};
 
 /// The key of a row's kind.
 pub(crate) const KIND: &str = "$op";
@@ -61,7 +61,7 @@ impl Rows {
         let known = || fields.iter().map(|field| field.name().as_str());
         let mut names = self.header.iter().filter(|_| self.nodes.is_empty());
         match names.find(|name| *name != KIND && fields.find(name).is_none()) {
-            Some(name) => Err(Mistake::unknown(1, "column", name, known()).in_file(&self.file)),
+            Some(name) => Err(unknown(1, "column", name, known()).in_file(&self.file)),
             None => Ok(()),
         }
     }
@@ -154,7 +154,7 @@ fn read_json_lines(text: &str) -> Result<Vec<Node>, Mistake> {
                     "found a JSON array; write one object per line, as `jq -c '.[]'` does";
                 return Err(Mistake::new(index + 1, message));
             }
-            tree::parse(line, index).map_err(|mistake| Mistake::new(index + 1, mistake.message))
+            yaml::parse(line, index).map_err(|mistake| Mistake::new(index + 1, mistake.message))
         })
         .collect()
 }

@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use arrow::datatypes::{Schema, SchemaRef};
+use weir_common::yaml::Mistake;
 use weir_connectors_api::{ConnectorRegistry, SourceDescription};
 use weir_dataflow::schema::{decode_schema, encode_schema};
 use weir_dataflow::types::METADATA_KEY;
 use weir_proto::v1::{self, operator::Kind};
 use weir_sql::values_row_count;
 
-use crate::error::{Mistake, Result, TrialError, advice};
+use crate::error::{InFile, Result, TrialError, advice};
 use crate::file::{Case, TableRows};
 
 pub(crate) struct SourceTable<'a> {

@@ -10,9 +10,9 @@ use std::time::Duration;
 use tokio::time::timeout;
 use tonic::Status;
 use weir_client::{Leaders, leader_of};
-use weir_common::backoff::Backoff;
 use weir_common::ids::LeaderTerm;
 use weir_common::job_logs;
+use weir_common::retry::Retry;
 use weir_proto::transport::tls_hint;
 use weir_proto::v1;
 
@@ -57,7 +57,7 @@ pub async fn run(node: Arc<Node>) {
                             "failed to register with a job manager leader, retrying: {answers}"
                         );
                     }
-                    tokio::time::sleep(Backoff::CALLS.delay_jittered(failures)).await;
+                    tokio::time::sleep(Retry::CALLS.delay(failures)).await;
                 }
             }
         }

@@ -10,10 +10,10 @@ use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 use tonic::{Code, Response, Status};
-use weir_common::backoff::Backoff;
 use weir_common::ids::LeaderTerm;
 use weir_common::limits::{CONTROL_CALL_TIMEOUT, CONTROL_MESSAGE_BYTES};
 use weir_common::metric_names::RPC_LATENCY;
+use weir_common::retry::Retry;
 use weir_proto::transport::{Channel, Credentials, TransportError};
 use weir_proto::v1::job_manager_control_client::JobManagerControlClient;
 
@@ -34,7 +34,7 @@ pub fn client_of(channel: Channel) -> Client {
 const REPEAT_FOR: Duration = Duration::from_secs(600);
 
 /// Refusals of one call in a row until it is given up.
-const REFUSALS: u32 = 6;
+const REFUSALS: u32 = 7;
 
 /// Failures of one call until they are logged. Fewer are usual while the leader changes.
 const WARN_AFTER_FAILURES: u32 = 10;
@@ -177,7 +177,7 @@ impl Leader {
                                 return Err(CallError::Fenced(status.message().to_owned()));
                             }
                             tracing::warn!(method, "{}", status.message());
-                            tokio::time::sleep(Backoff::CALLS.delay_jittered(refusals)).await;
+                            tokio::time::sleep(Retry::CALLS.delay(refusals)).await;
                         }
                         Code::InvalidArgument
                         | Code::NotFound
@@ -202,7 +202,7 @@ impl Leader {
                                 status = describe(&status),
                                 "call to the job manager failed, retrying"
                             );
-                            tokio::time::sleep(Backoff::CALLS.delay_jittered(failures)).await;
+                            tokio::time::sleep(Retry::CALLS.delay(failures)).await;
                         }
                     },
                 }

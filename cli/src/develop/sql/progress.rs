@@ -3,21 +3,15 @@
 use std::collections::{HashSet, VecDeque};
 use std::time::{Duration, Instant};
 
+use indicatif::HumanCount;
+use weir_common::clock::Clock;
+use weir_common::units::format_duration;
 use weir_proto::v1;
 
 use crate::output::terminal::notice;
 
 /// Counters arrive with heartbeats, so a rate between two polls would often be zero.
 const RATE_WINDOW: Duration = Duration::from_secs(3);
-
-/// In the largest unit that fits: historical data lags by days.
-fn duration(ms: i64) -> String {
-    let seconds = ms as f64 / 1000.0;
-    let units = [(86_400.0, "d"), (3600.0, "h"), (60.0, "min")];
-    let fitting = units.into_iter().find(|(size, _)| seconds.abs() >= *size);
-    let (size, unit) = fitting.unwrap_or((1.0, "s"));
-    format!("{:.1} {unit}", seconds / size)
-}
 
 /// Of one job.
 pub struct Progress {
@@ -64,11 +58,9 @@ impl Progress {
         let lag = watermark.map_or_else(
             || "-".to_owned(),
             |ms| {
-                duration(
-                    weir_common::clock::Clock::System
-                        .now_ms()
-                        .saturating_sub(ms),
-                )
+                let lag = Clock::System.now_ms().saturating_sub(ms);
+                let sign = if lag < 0 { "-" } else { "" };
+                format!("{sign}{}", format_duration(lag.unsigned_abs()))
             },
         );
         let checkpoint = answer
@@ -79,8 +71,8 @@ impl Progress {
             .map_or_else(|| "none".to_owned(), |id| id.to_string());
         let line = format!(
             "{}/s in, {}/s out, watermark lag {lag}, last checkpoint {checkpoint}",
-            grouped(rate(records_in, oldest.records_in)),
-            grouped(rate(records_out, oldest.records_out)),
+            HumanCount(rate(records_in, oldest.records_in)),
+            HumanCount(rate(records_out, oldest.records_out)),
         );
         self.samples.push_back(Sample {
             at: now,
@@ -119,8 +111,8 @@ impl Progress {
         if read > 0 {
             notice(&format!(
                 "{} records read in {seconds:.1} s: {} records/s",
-                grouped(read),
-                grouped((read as f64 / seconds.max(0.001)) as u64)
+                HumanCount(read),
+                HumanCount((read as f64 / seconds.max(0.001)) as u64)
             ));
         }
     }
@@ -139,27 +131,4 @@ fn end_vertices(graph: &v1::JobGraph) -> (HashSet<u32>, HashSet<u32>) {
         }
     }
     (sources, sinks)
-}
-
-/// "1,234,567"
-pub fn grouped(number: u64) -> String {
-    let digits = number.to_string();
-    let mut text = String::with_capacity(digits.len() * 4 / 3);
-    for (index, digit) in digits.chars().enumerate() {
-        if index > 0 && (digits.len() - index).is_multiple_of(3) {
-            text.push(',');
-        }
-        text.push(digit);
-    }
-    text
-}
-
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn thousands_are_grouped() {
-        assert_eq!(super::grouped(7), "7");
-        assert_eq!(super::grouped(1_234_567), "1,234,567");
-        assert_eq!(super::grouped(123_456), "123,456");
-    }
 }

@@ -11,7 +11,6 @@ use weir_session::result_table::ResultTable;
 
 use super::cells::{Row, RowEncoder};
 use super::layout;
-use super::progress::grouped;
 use crate::args::{ResultMode, RowFormat};
 use crate::output::terminal::{Size, Stream};
 
@@ -272,7 +271,9 @@ impl Renderer {
 
 fn row_count(shown: usize, total: u64) -> String {
     match total {
-        _ if (shown as u64) < total => format!("latest {shown} of {} rows", grouped(total)),
+        _ if (shown as u64) < total => {
+            format!("latest {shown} of {} rows", indicatif::HumanCount(total))
+        }
         1 => "1 row".to_owned(),
         _ => format!("{total} rows"),
     }

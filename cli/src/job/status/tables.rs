@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use comfy_table::Table;
+use weir_common::units::{format_amount, format_bytes, format_duration, format_percent};
 use weir_proto::v1;
 use weir_status::job::subtask_state;
 
 use crate::output::listing::{fit, lines, table, time};
-use crate::output::units::{amount, bytes, duration, percent};
 
 const DEFAULT_COLUMNS: u16 = 80;
 
@@ -76,8 +76,8 @@ fn load(answer: &v1::GetJobResponse) -> Table {
     let vertex = |activity: &v1::SubtaskActivity| activity.subtask.unwrap_or_default().vertex;
     for subtasks in answer.activity.chunk_by(|a, b| vertex(a) == vertex(b)) {
         type Field = fn(&v1::SubtaskActivity) -> f64;
-        let total = |field: Field| amount(subtasks.iter().map(field).sum());
-        let highest = |field: Field| percent(subtasks.iter().map(field).fold(0.0, f64::max));
+        let total = |field: Field| format_amount(subtasks.iter().map(field).sum());
+        let highest = |field: Field| format_percent(subtasks.iter().map(field).fold(0.0, f64::max));
         table.add_row([
             vertex(&subtasks[0]).to_string(),
             total(|it| it.records_in_per_second),
@@ -98,8 +98,8 @@ fn source_lag(subtasks: &[v1::SubtaskActivity]) -> String {
         .reduce(u64::saturating_add);
     let behind_ms = subtasks.iter().filter_map(|it| it.behind_ms).max();
     match (pending, behind_ms) {
-        (Some(records), _) => format!("{} records", amount(records as f64)),
-        (None, Some(ms)) => duration(ms),
+        (Some(records), _) => format!("{} records", format_amount(records as f64)),
+        (None, Some(ms)) => format_duration(ms),
         (None, None) => "-".to_owned(),
     }
 }
@@ -122,7 +122,7 @@ fn subtasks(answer: &v1::GetJobResponse) -> Table {
             subtask_state(status.state()).to_owned(),
             records(metrics.records_in),
             records(metrics.records_out),
-            bytes(metrics.state_bytes),
+            format_bytes(metrics.state_bytes),
             watermark(status.metrics.map_or(i64::MIN, |it| it.watermark_ms)),
         ]);
     }
@@ -133,7 +133,7 @@ fn subtasks(answer: &v1::GetJobResponse) -> Table {
 fn records(count: u64) -> String {
     match count {
         0..10_000_000_000 => count.to_string(),
-        _ => amount(count as f64),
+        _ => format_amount(count as f64),
     }
 }
 
@@ -149,7 +149,7 @@ fn task_managers(answer: &v1::GetJobResponse, columns: u16) -> Table {
     let mut table = table(&["TASK MANAGER", "IN MEMORY", "SUBTASKS"]);
     for (address, (indexes, memory)) in hosts {
         let indexes: Vec<_> = indexes.iter().map(|index| format!("*/{index}")).collect();
-        table.add_row([address.to_owned(), bytes(memory), indexes.join(", ")]);
+        table.add_row([address.to_owned(), format_bytes(memory), indexes.join(", ")]);
     }
     fit(&mut table, 2, columns);
     table
@@ -165,9 +165,9 @@ fn checkpoints(answer: &v1::GetJobResponse) -> Option<String> {
         table.add_row([
             checkpoint.checkpoint_id.to_string(),
             time(checkpoint.completed_ms),
-            duration(checkpoint.duration_ms),
-            bytes(checkpoint.state_bytes),
-            bytes(checkpoint.uploaded_bytes),
+            format_duration(checkpoint.duration_ms),
+            format_bytes(checkpoint.state_bytes),
+            format_bytes(checkpoint.uploaded_bytes),
         ]);
     }
     let mut rows = lines(table).into_iter();

@@ -1,5 +1,4 @@
 use super::*;
-use crate::output::units::{amount, bytes, duration};
 
 /// A job with long names and large numbers in every column.
 fn large_job() -> v1::GetJobResponse {
@@ -69,21 +68,4 @@ fn everything_fits_into_80_columns() {
 #[test]
 fn sentences_stay_whole_in_a_pipe() {
     assert!(text(&large_job(), None).contains(&"a long explanation ".repeat(10)));
-}
-
-#[test]
-fn units_are_short() {
-    let durations = [450, 1250, 12_000, 160_000, 7_500_000, 90_000_000].map(duration);
-    assert_eq!(
-        durations,
-        ["450ms", "1.2s", "12s", "2m 40s", "2h 5m", "1d 1h"]
-    );
-    assert_eq!(
-        [0, 1023, 1536, 300 << 20].map(bytes),
-        ["0 B", "1023 B", "1.5 KiB", "300 MiB"]
-    );
-    assert_eq!(
-        [0.0, 0.3, 950.0, 264_389.0].map(amount),
-        ["0", "0.3", "950", "264k"]
-    );
 }

@@ -1,10 +1,10 @@
 //! The request for a key: its values stand where the URL names their columns, the others in the query of a GET, or in the body of a POST or PUT.
 
-use std::fmt::Write as _;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions};
 use arrow::datatypes::{DataType, Field, Schema};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use reqwest::{Client, Method, RequestBuilder};
 use url::Url;
 use weir_connectors_formats::cells::Column;
@@ -157,15 +157,12 @@ fn texts(key: &RecordBatch) -> Result<Vec<String>> {
 
 /// So that a value stays between two slashes.
 fn escape(value: &str, out: &mut String) {
-    for byte in value.bytes() {
-        match byte {
-            b'-' | b'.' | b'_' | b'~' => out.push(char::from(byte)),
-            _ if byte.is_ascii_alphanumeric() => out.push(char::from(byte)),
-            _ => {
-                let _ = write!(out, "%{byte:02X}");
-            }
-        }
-    }
+    const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
+        .remove(b'-')
+        .remove(b'.')
+        .remove(b'_')
+        .remove(b'~');
+    out.extend(utf8_percent_encode(value, RESERVED));
 }
 
 #[cfg(test)]

@@ -3,11 +3,12 @@
 use std::collections::VecDeque;
 
 use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8, UTF_16BE, UTF_16LE};
-use weir_common::text::{Signature, Utf16};
 
 pub(super) const OPTION: &str = "source.charset";
 /// Replaces a malformed sequence. It is invalid in UTF-8, so that the record fails to parse instead of changing silently.
 const MALFORMED: u8 = 0xFF;
+/// How much of a file must look like text in its charset.
+const SAMPLE_BYTES: usize = 256;
 
 pub(super) fn is_utf16(encoding: &'static Encoding) -> bool {
     encoding == UTF_16LE || encoding == UTF_16BE
@@ -44,45 +45,36 @@ pub(super) fn named(name: &str) -> Option<&'static Encoding> {
     found.filter(|found| found.is_ascii_compatible() || is_utf16(found))
 }
 
-fn of_order(order: Utf16) -> &'static Encoding {
-    match order {
-        Utf16::LittleEndian => UTF_16LE,
-        Utf16::BigEndian => UTF_16BE,
-    }
-}
-
 /// The charset of a file that starts with `head`. A byte order mark takes precedence over the declared charset.
-pub(super) fn detect(
+///
+/// UTF-16 read as another charset, or the reverse, is valid text, so it must be refused here.
+pub(super) fn of_file(
     head: &[u8],
     declared: Option<&'static Encoding>,
 ) -> Result<&'static Encoding, String> {
-    match Signature::of(head) {
-        Signature::Utf8 => Ok(UTF_8),
-        Signature::Utf16(order) => Ok(of_order(order)),
-        Signature::Utf32 => {
-            Err("the file is UTF-32, which is not supported; save it as UTF-8".to_owned())
-        }
-        Signature::UnmarkedUtf16(order) => match declared {
-            Some(declared) if declared == UTF_8 || declared == of_order(order) => Ok(declared),
-            _ => Err(format!(
-                "the file seems to be {0} without a byte order mark; set '{OPTION}' = '{0}', or \
-                 'UTF-8' if its NUL bytes are data",
-                order.name()
-            )),
-        },
-        Signature::None => match declared {
-            // A line end in UTF-16 always has a NUL byte.
-            Some(declared) if is_utf16(declared) && is_ascii_lines(head) => Err(format!(
-                "'{OPTION}' is '{}', but the file is not UTF-16; change or remove the option",
-                declared.name()
-            )),
-            declared => Ok(declared.unwrap_or(UTF_8)),
-        },
+    let sample = &head[..head.len().min(SAMPLE_BYTES)];
+    let (text, encoding, _) = declared.unwrap_or(UTF_8).decode(sample);
+    // Padding has runs of NULs, which count once.
+    let gaps = text
+        .split('\0')
+        .skip(1)
+        .filter(|piece| !piece.is_empty())
+        .count();
+    let allows_nuls = declared == Some(UTF_8) && encoding == UTF_8;
+    if gaps * 16 > sample.len() && !allows_nuls {
+        return Err(format!(
+            "the file has NUL characters, as UTF-32 and UTF-16 without a byte order mark do; save \
+             it as UTF-8, or set '{OPTION}' = 'UTF-16LE' or 'UTF-16BE', or 'UTF-8' if they are data"
+        ));
     }
-}
-
-fn is_ascii_lines(head: &[u8]) -> bool {
-    !head.contains(&0) && head.contains(&b'\n') && std::str::from_utf8(head).is_ok()
+    let has_no_ascii = || !encoding.decode(head).0.bytes().any(|byte| byte.is_ascii());
+    if is_utf16(encoding) && declared == Some(encoding) && head.contains(&b'\n') && has_no_ascii() {
+        return Err(format!(
+            "'{OPTION}' is '{}', but the file is not in that charset; change or remove the option",
+            encoding.name()
+        ));
+    }
+    Ok(encoding)
 }
 
 /// Why a record is not valid text, and what to do about it.

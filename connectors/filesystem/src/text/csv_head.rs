@@ -2,14 +2,12 @@
 
 use arrow::datatypes::Schema;
 use weir_connectors_api::OptionReader;
-use weir_connectors_formats::{Format, Framing};
+use weir_connectors_formats::{CSV_DELIMITERS, Format, Framing};
 use weir_dataflow::Result;
 
 /// How many records are examined.
 const SAMPLE_RECORDS: usize = 32;
 pub(super) const SKIP_LINES: &str = "csv.skip-lines";
-/// The delimiters that spreadsheets and databases export.
-const DELIMITERS: [char; 4] = [';', '\t', '|', ','];
 
 /// The CSV options that concern a whole file.
 #[derive(Debug, Clone)]
@@ -267,7 +265,11 @@ impl CsvHead {
             return Ok(());
         }
         let fitting = lines.iter().filter(|line| self.fits(line, width)).count();
-        for other in DELIMITERS.into_iter().filter(|it| *it != self.delimiter()) {
+        for other in CSV_DELIMITERS
+            .into_iter()
+            .rev()
+            .filter(|it| *it != self.delimiter())
+        {
             let suggests = |line: &str| {
                 let fields = self.count_fields(line, other);
                 fields == width || (fields > 1 && own(line) == 1)

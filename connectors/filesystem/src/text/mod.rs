@@ -415,7 +415,7 @@ impl Head {
         }
         let encoding = match syntax {
             Syntax::Bytes | Syntax::EncodedLines => UTF_8,
-            _ => charset::detect(head, options.charset)?,
+            _ => charset::of_file(head, options.charset)?,
         };
         let (text, _) = encoding.decode_without_bom_handling(head);
         let text = text.as_bytes();

@@ -155,7 +155,8 @@ fn ambiguous_files_fail_even_if_parse_errors_are_ignored() {
         let latin = ["line 2,", "'source.charset' = 'ISO-8859-1'"];
         refuses(b"1,a\r2,\xfc\r", options, &latin);
         refuses(b"1,a\n2,caf\xe9", options, &latin);
-        refuses(&unmarked, options, &["'source.charset' = 'UTF-16BE'"]);
+        refuses(&unmarked, options, &["'source.charset'", "'UTF-16BE'"]);
+        refuses(b"\xff\xfe\0\x001\0\0\0,\0\0\0a\0\0\0", options, &["UTF-32"]);
         refuses(b"sep=;\r\n1;a\r\n", options, &["'sep='", semicolons]);
         refuses(b"1;a\n2;b,c\n3;d\n", options, &[semicolons]);
         refuses(b"1;a;x\n2;b;y\n", options, &[semicolons]);
@@ -165,7 +166,12 @@ fn ambiguous_files_fail_even_if_parse_errors_are_ignored() {
     let commas = ["'csv.field-delimiter' = ','"];
     refuses(b"1,a\n", &[CSV, LENIENT, SEMICOLON], &commas);
     let wide = ("source.charset", "UTF-16LE");
-    refuses(b"1,a\n", &[CSV, LENIENT, wide], &["is not UTF-16"]);
+    refuses(b"1,a\n", &[CSV, LENIENT, wide], &["is not in that charset"]);
+    refuses(
+        &unmarked,
+        &[CSV, LENIENT, wide],
+        &["is not in that charset"],
+    );
     let lenient = [JSON, ("json.ignore-parse-errors", "true")];
     refuses(b"{\"name\":\"\xfc\"}\n", &lenient, &["'source.charset'"]);
     let unclosed = b"{\n\"id\":1\n}\n{\n\"id\":2\n{\n\"id\":3\n}\n";

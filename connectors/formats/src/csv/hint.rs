@@ -2,8 +2,8 @@
 
 use super::options::CsvOptions;
 
-/// Delimiters that are commonly confused, and how to write them in an option.
-const DELIMITERS: &[(char, &str)] = &[(',', ","), (';', ";"), ('\t', "\\t"), ('|', "|")];
+/// The delimiters that spreadsheets and databases export. A later one is less likely to be part of a value.
+pub const CSV_DELIMITERS: [char; 4] = [',', '|', ';', '\t'];
 /// What databases and spreadsheets export for NULL.
 const NULL_LITERALS: &[&str] = &["", "\\N", "NULL", "null", "NA", "N/A"];
 
@@ -29,13 +29,13 @@ impl CsvOptions {
 
     /// For a line with too few or too many fields.
     pub(super) fn field_count_hint(&self, line: &str, expected: usize) -> String {
-        let fits = |(delimiter, _): &&(char, &str)| {
+        let fits = |delimiter: &char| {
             !self.delimiter.starts_with(*delimiter)
                 && expected > 1
                 && line.split(*delimiter).count() == expected
         };
-        let delimiter = DELIMITERS.iter().find(fits).map(|(_, written)| {
-            let setting = self.setting("field-delimiter", written);
+        let delimiter = CSV_DELIMITERS.into_iter().find(fits).map(|delimiter| {
+            let setting = self.setting("field-delimiter", &delimiter.escape_debug().to_string());
             format!("the line seems to use another delimiter: set {setting}")
         });
         let hint = self.comment_hint(line).or(delimiter);

@@ -13,5 +13,6 @@ mod tests;
 
 pub(crate) use decode::CsvDecoder;
 pub(crate) use encode::CsvEncoder;
+pub use hint::CSV_DELIMITERS;
 pub use lines::{CsvLine, CsvLines};
 pub(crate) use options::CsvOptions;

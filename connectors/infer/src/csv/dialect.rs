@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use weir_connectors_api::OptionReader;
 use weir_connectors_filesystem::excel_delimiter;
-use weir_connectors_formats::{CsvLine, CsvLines};
+use weir_connectors_formats::{CSV_DELIMITERS, CsvLine, CsvLines};
 use weir_dataflow::Result;
 
 use crate::table::Table;
@@ -12,8 +12,6 @@ use crate::text::Text;
 
 pub const DELIMITER: &str = "csv.field-delimiter";
 pub const SKIP_LINES: &str = "csv.skip-lines";
-/// Of those that fit equally well, the last is the least likely to be part of a value.
-const DELIMITERS: [&str; 4] = [",", "|", ";", "\\t"];
 const ESCAPES: (&str, &str) = ("csv.escape-character", "\\");
 pub const NO_QUOTES: (&str, &str) = ("csv.disable-quote-character", "true");
 const TRIAL_LINES: usize = 200;
@@ -82,12 +80,14 @@ impl Fit {
 }
 
 /// The delimiters that split the first lines, with the best one last.
-fn candidates(table: &Table, texts: &[Text]) -> Result<Vec<(Fit, &'static str)>> {
+fn candidates(table: &Table, texts: &[Text]) -> Result<Vec<(Fit, String)>> {
     let mut candidates = Vec::new();
-    for delimiter in DELIMITERS {
+    for delimiter in CSV_DELIMITERS {
+        let delimiter = delimiter.escape_debug().to_string();
         let mut lines = Vec::new();
         for text in texts.iter().take(TRIAL_LINES) {
-            lines.extend(split(table, text, &[(DELIMITER, delimiter)], TRIAL_LINES)?.lines);
+            lines
+                .extend(split(table, text, &[(DELIMITER, delimiter.as_str())], TRIAL_LINES)?.lines);
         }
         candidates.extend(Fit::of(&lines).map(|fit| (fit, delimiter)));
     }
@@ -108,7 +108,7 @@ fn choose_delimiter(table: &mut Table, texts: &[Text]) -> Result<()> {
     }
     let mut candidates = candidates(table, texts)?;
     if let Some((best, delimiter)) = candidates.pop() {
-        table.propose(DELIMITER, delimiter);
+        table.propose(DELIMITER, &delimiter);
         if let Some((_, other)) = candidates.pop().filter(|(fit, _)| fit.lines == best.lines) {
             table.note(format!(
                 "The delimiter could also be '{other}'. If so, infer again with '{DELIMITER}'."

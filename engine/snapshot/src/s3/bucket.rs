@@ -5,13 +5,12 @@ use std::time::Duration;
 
 use aws_sdk_s3::Client;
 use aws_sdk_s3::types::ChecksumAlgorithm;
-use backon::Retryable;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use tokio::sync::OnceCell;
 use tokio::time::Instant;
-use weir_common::backoff::Backoff;
 use weir_common::config::S3Config;
+use weir_common::retry::Retry;
 
 use super::failure::{Failure, Kind, REGION_HEADER, region_name};
 use super::settings::Settings;
@@ -23,11 +22,8 @@ use crate::{Result, SnapshotError};
 const RETRIES: u32 = 10;
 /// S3 takes a while to scale a prefix, so throttled requests are retried until the time is up.
 const THROTTLED_RETRIES: u32 = 100;
-const BACKOFF: Backoff = Backoff {
-    initial: Duration::from_millis(75),
-    max: Duration::from_millis(1500),
-    ..Backoff::CALLS
-};
+const RETRY: Retry =
+    Retry::new(Duration::from_millis(100), Duration::from_secs(2)).max_retries(THROTTLED_RETRIES);
 /// Per attempt; stops servers that redirect in a circle.
 const MAX_REDIRECTS: usize = 2;
 
@@ -114,15 +110,12 @@ impl Bucket {
                 reason,
             })?;
             let (start, mut failures) = (Instant::now(), 0);
-            let attempts = (|| self.attempt(client, &request))
-                .retry(BACKOFF.delays(THROTTLED_RETRIES))
-                .when(move |failure| {
-                    failures += u32::from(!failure.is_throttled());
-                    failures <= RETRIES && failure.is_retried(start.elapsed())
-                })
-                .notify(|failure, delay| {
-                    tracing::debug!("cannot {action} {url}: {failure}; retrying in {delay:?}");
-                });
+            let is_retried = |failure: &Failure| {
+                tracing::debug!("an attempt to {action} {url} failed: {failure}");
+                failures += u32::from(!failure.is_throttled());
+                failures <= RETRIES && failure.is_retried(start.elapsed())
+            };
+            let attempts = RETRY.run(|| self.attempt(client, &request), is_retried);
             Ok(attempts.await)
         };
         limited(action, &url, call).await?

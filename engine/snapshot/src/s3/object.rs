@@ -7,7 +7,7 @@ use aws_sdk_s3::operation::put_object::builders::PutObjectFluentBuilder;
 use aws_smithy_types::DateTime;
 use bytes::Bytes;
 use futures::{StreamExt, stream};
-use weir_common::backoff::Backoff;
+use weir_common::retry::Retry;
 
 use super::Bucket;
 use super::bucket::sent;
@@ -53,7 +53,7 @@ impl Object {
             if self.head("").await?.is_some() {
                 return Ok(Created::AlreadyExists);
             }
-            tokio::time::sleep(Backoff::CALLS.delay_jittered(attempt)).await;
+            tokio::time::sleep(Retry::CALLS.delay(attempt)).await;
         }
         Err(self.error("write", "too many conflicts with concurrent writers"))
     }

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
-use weir_common::backoff::Backoff;
+use weir_common::retry::Retry;
 
 use crate::Result;
 use crate::limit::{REQUEST_TIMEOUT, within};
@@ -51,7 +51,7 @@ where
                 return Err(error);
             }
             tracing::debug!("{error}; resuming the read at byte {}", answer.next);
-            tokio::time::sleep(Backoff::CALLS.delay_jittered(failures)).await;
+            tokio::time::sleep(Retry::CALLS.delay(failures)).await;
             answer = again(answer.next).await?;
         }
     })

@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use weir_common::backoff::Backoff;
+use weir_common::retry::Retry;
 
 use super::files::Parts;
 use super::{Place, Store};
@@ -13,7 +13,7 @@ use crate::{Result, SnapshotError};
 /// Parts of one object that are on their way at a time.
 const PARALLEL_PARTS: usize = 4;
 /// Of the wait for another one who is publishing the same object.
-const PUBLISH_ATTEMPTS: u32 = 6;
+const PUBLISH_RETRY: Retry = Retry::CALLS.max_retries(6);
 
 /// An object that is stored whole and does not show yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -55,26 +55,20 @@ impl Store {
     /// [`SnapshotError::NotFound`] if neither the upload nor the object is there.
     pub async fn publish(&self, staged: &Staged) -> Result<()> {
         let object = self.new_object(&staged.path)?;
-        let mut attempt = 1;
-        loop {
+        let complete = || async {
             match object
                 .complete_upload("publish", &staged.upload, &staged.parts)
                 .await
             {
-                Ok(()) => return Ok(()),
                 Err(error) if self.exists(&staged.path).await? => {
                     tracing::debug!(%error, "the upload was already completed");
-                    return Ok(());
+                    Ok(())
                 }
-                Err(error @ SnapshotError::NotFound { .. }) if attempt == PUBLISH_ATTEMPTS => {
-                    return Err(error);
-                }
-                Err(SnapshotError::NotFound { .. }) => {}
-                Err(error) => return Err(error),
+                result => result,
             }
-            tokio::time::sleep(Backoff::CALLS.delay_jittered(attempt)).await;
-            attempt += 1;
-        }
+        };
+        let is_missing = |error: &SnapshotError| matches!(error, SnapshotError::NotFound { .. });
+        PUBLISH_RETRY.run(complete, is_missing).await
     }
 
     /// Gives a staged object up; success also if there is none.

@@ -74,18 +74,11 @@ fn number(text: &str) -> Result<ScalarValue> {
 }
 
 fn hex(digits: &str) -> Result<Vec<u8>> {
-    let bad = || {
+    hex::decode(digits).map_err(|_| {
         SqlError::new(format!(
             "invalid binary literal X'{digits}': expected an even number of hexadecimal digits"
         ))
-    };
-    if !digits.is_ascii() || digits.len() % 2 == 1 {
-        return Err(bad());
-    }
-    (0..digits.len())
-        .step_by(2)
-        .map(|at| u8::from_str_radix(&digits[at..at + 2], 16).map_err(|_| bad()))
-        .collect()
+    })
 }
 
 /// DATE '2020-01-31', TIME '10:00:00', TIMESTAMP '2020-01-31 10:00:00.123'. The digits of the second's fraction are the type's precision.

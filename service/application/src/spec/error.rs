@@ -36,9 +36,9 @@ impl SpecError {
     /// Adds the line of the field in `yaml`, or else that of its nearest parent.
     #[must_use]
     pub fn located(mut self, yaml: &str) -> Self {
-        let mut depths = (1..=self.field.len()).rev();
-        let find = |depth| super::yaml::line_of(yaml, &self.field[..depth]);
-        self.line = self.line.or_else(|| depths.find_map(find));
+        self.line = self
+            .line
+            .or_else(|| super::yaml::line_of(yaml, &self.field));
         self
     }
 }

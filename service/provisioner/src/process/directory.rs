@@ -108,11 +108,8 @@ impl InstanceDirectory {
         serde_json::from_slice(&fs::read(self.0.join(RECORD)).ok()?).ok()
     }
 
-    /// Needs no fsync: after a power failure, no process is left to describe.
     pub fn write_record(&self, record: &Record) -> io::Result<()> {
-        let temporary = self.0.join(RECORD).with_extension("new");
-        fs::write(&temporary, serde_json::to_vec(record)?)?;
-        fs::rename(temporary, self.0.join(RECORD))
+        private_files::write(&self.0.join(RECORD), &serde_json::to_vec(record)?)
     }
 
     pub fn exit_reason(&self) -> Option<String> {

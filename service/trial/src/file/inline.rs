@@ -2,9 +2,10 @@
 
 use std::path::Path;
 
+use weir_common::yaml::{self, Mistake, Node};
+
 use super::{Action, Case, Content, FIELDS, TestFile, cases, required};
-use crate::error::{Mistake, Result};
-use crate::tree::{self, Node};
+use crate::error::{InFile, Result, check_keys};
 
 /// Stands for the file in messages.
 const NAME: &str = "tests";
@@ -18,8 +19,8 @@ impl TestFile {
 }
 
 fn parse(text: &str) -> Result<Vec<Case>, Mistake> {
-    let root = tree::parse_file(text)?;
-    root.check_keys("field", &FIELDS)?;
+    let root = yaml::parse_file(text)?;
+    check_keys(&root, "field", &FIELDS)?;
     refuse(&root, "properties", "set the script's runtime properties")?;
     refuse(&root, "settings", "use SET in the script")?;
     for case in required(&root, "cases")?.items()? {

@@ -5,10 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{BoxFuture, try_join_all};
-use tokio::time::Instant;
-use tonic::Code;
-use weir_common::backoff::Backoff;
+use tonic::{Code, Status};
 use weir_common::ids::SubtaskId;
+use weir_common::retry::Retry;
 use weir_dataflow::{Error, Result};
 use weir_proto::v1;
 
@@ -21,6 +20,7 @@ use crate::runtime::on_slots::SlotExecution;
 
 /// How long a peer may take to deploy its side of a stream.
 const PEER_TIMEOUT: Duration = Duration::from_secs(30);
+const RETRY: Retry = Retry::new(Duration::from_millis(50), Duration::from_millis(500));
 /// Receive windows of a stream that carries batches.
 const WINDOW_BYTES: u32 = 8 << 20;
 
@@ -109,29 +109,19 @@ async fn open(
         .iter()
         .map(|(channel, _, waker)| (*channel, waker.clone()))
         .collect();
-    let deadline = Instant::now() + PEER_TIMEOUT;
-    let mut failures = 0;
-    let (senders, pump) = loop {
+    let open = || {
         let header = v1::ExchangeHeader {
             fence: Some(region.fence.clone()),
             edge: stream.edge,
             producer_task_manager_id: region.task_manager.clone(),
         };
-        let opening = send::open(endpoint.clone(), &stream.to, header, &targets);
-        match tokio::time::timeout_at(deadline, opening).await {
-            Ok(Ok(open)) => break open,
-            Err(_) => return Err(failed("timed out".to_owned())),
-            Ok(Err(status)) => {
-                let lasting = status.code() == Code::FailedPrecondition;
-                if lasting || Instant::now() >= deadline {
-                    return Err(failed(describe(&status)));
-                }
-                failures += 1;
-                let pause = Backoff::CALLS.delay_jittered(failures);
-                tokio::time::sleep(pause.min(Duration::from_millis(500))).await;
-            }
-        }
+        send::open(endpoint.clone(), &stream.to, header, &targets)
     };
+    let is_transient = |status: &Status| status.code() != Code::FailedPrecondition;
+    let (senders, pump) = tokio::time::timeout(PEER_TIMEOUT, RETRY.run(open, is_transient))
+        .await
+        .map_err(|_| failed("timed out".to_owned()))?
+        .map_err(|status| failed(describe(&status)))?;
     let slots = Arc::clone(slots);
     region.spawn(async move {
         let error = pump.run().await;

@@ -3,26 +3,31 @@
 use std::collections::{HashMap, HashSet};
 use std::rc::Rc;
 
-use serde_saphyr::granit_parser::{Event, Parser, ScalarStyle};
-use weir_common::yaml::{YamlError, non_breaking_space_note};
+use serde_saphyr::granit_parser::{self, Event, Parser, ScalarStyle};
 
-use crate::error::Mistake;
+use super::Mistake;
 
 /// Also through aliases.
 const DEPTH_MAX: usize = 64;
+/// Limits what aliases repeat, because a few lines of them can stand for gigabytes.
+const ALIASED_BYTES_MAX: usize = 64 << 20;
+/// What a value counts towards that, besides its text.
+const NODE_BYTES: usize = 32;
 
 #[derive(Debug, Clone)]
-pub(crate) struct Node {
+pub struct Node {
     pub line: usize,
     pub value: Value,
-    /// Quotes make a scalar a string in a VARIANT.
-    is_quoted: bool,
+    /// Quotes make a scalar a string, whatever it looks like.
+    pub is_quoted: bool,
     depth: usize,
+    /// With its aliases expanded.
+    bytes: usize,
 }
 
 /// Aliases share their content.
 #[derive(Debug, Clone)]
-pub(crate) enum Value {
+pub enum Value {
     Null,
     Text(Rc<str>),
     List(Rc<[Node]>),
@@ -30,7 +35,7 @@ pub(crate) enum Value {
 }
 
 #[derive(Debug)]
-pub(crate) struct Entry {
+pub struct Entry {
     pub key: String,
     pub line: usize,
     pub node: Node,
@@ -44,6 +49,7 @@ impl Node {
             value,
             is_quoted: false,
             depth: 0,
+            bytes: NODE_BYTES + text.map_or(0, str::len),
         }
     }
 
@@ -74,6 +80,7 @@ impl Node {
             value,
             is_quoted: false,
             depth,
+            bytes: NODE_BYTES + children.iter().map(|child| child.bytes).sum::<usize>(),
         })
     }
 
@@ -108,44 +115,6 @@ impl Node {
         Some(&entry.node)
     }
 
-    /// Fails unless this is a mapping with only `known` keys. `what` is the noun for a key.
-    pub fn check_keys(&self, what: &str, known: &[&str]) -> Result<(), Mistake> {
-        let mut entries = self.entries()?.iter();
-        match entries.find(|entry| !known.contains(&entry.key.as_str())) {
-            Some(entry) => Err(Mistake::unknown(
-                entry.line,
-                what,
-                &entry.key,
-                known.iter().copied(),
-            )),
-            None => Ok(()),
-        }
-    }
-
-    /// The value as JSON. A scalar is a string if it is quoted or is not JSON.
-    pub fn to_json(&self) -> String {
-        let string = |text: &str| serde_json::Value::from(text).to_string();
-        match &self.value {
-            Value::Null => "null".to_owned(),
-            Value::Text(text)
-                if self.is_quoted || serde_json::from_str::<serde_json::Value>(text).is_err() =>
-            {
-                string(text)
-            }
-            Value::Text(json) => json.to_string(),
-            Value::List(items) => {
-                let items: Vec<_> = items.iter().map(Self::to_json).collect();
-                format!("[{}]", items.join(","))
-            }
-            Value::Mapping(entries) => {
-                let member =
-                    |entry: &Entry| format!("{}:{}", string(&entry.key), entry.node.to_json());
-                let members: Vec<_> = entries.iter().map(member).collect();
-                format!("{{{}}}", members.join(","))
-            }
-        }
-    }
-
     pub fn expected(&self, wanted: &str) -> Mistake {
         let found = match &self.value {
             Value::Null => "nothing".to_owned(),
@@ -165,37 +134,23 @@ struct Open {
     children: Vec<Node>,
 }
 
-/// Reads a file that a person has written.
-pub(crate) fn parse_file(text: &str) -> Result<Node, Mistake> {
-    parse(text, 0).map_err(|Mistake { line, message }| {
-        let error = YamlError {
-            message,
-            line: Some(line),
-        }
-        .with_advice(text);
-        Mistake::new(
-            error.line.unwrap_or(line),
-            error.message + &non_breaking_space_note(text),
-        )
-    })
-}
-
 /// Reads one document, which follows `lines_before` lines of its file.
-pub(crate) fn parse(text: &str, lines_before: usize) -> Result<Node, Mistake> {
+///
+/// # Errors
+/// If the text is not YAML, or has a tag, a duplicate key or another document.
+pub fn parse(text: &str, lines_before: usize) -> Result<Node, Mistake> {
     let mut anchors: HashMap<usize, Node> = HashMap::new();
     let mut open: Vec<Open> = Vec::new();
-    let mut root = None;
-    for parsed in Parser::new_from_str(text) {
+    let (mut root, mut aliased_bytes) = (None, 0);
+    let options = granit_parser::options! { block_scalar_eof_without_line_feed: true };
+    for parsed in Parser::new_from_str_with_options(text, options) {
         let (event, span) = parsed
             .map_err(|error| Mistake::new(lines_before + error.marker().line(), error.info()))?;
         let line = lines_before + span.start.line();
         let (node, anchor) = match event {
-            Event::Scalar(.., Some(_)) => {
-                return Err(Mistake::new(
-                    line,
-                    "put quotes around a value that begins with '!'",
-                ));
-            }
+            Event::Scalar(.., Some(_))
+            | Event::SequenceStart(.., Some(_))
+            | Event::MappingStart(.., Some(_)) => return Err(Mistake::new(line, super::TAGGED)),
             Event::Scalar(text, style, anchor, None) => {
                 let is_null = matches!(
                     (style, &*text),
@@ -207,7 +162,15 @@ pub(crate) fn parse(text: &str, lines_before: usize) -> Result<Node, Mistake> {
             }
             Event::Alias(anchor) => {
                 let recursive = || Mistake::new(line, "a value cannot contain itself");
-                (anchors.get(&anchor).cloned().ok_or_else(recursive)?, 0)
+                let node = anchors.get(&anchor).cloned().ok_or_else(recursive)?;
+                aliased_bytes += node.bytes;
+                if aliased_bytes > ALIASED_BYTES_MAX {
+                    return Err(Mistake::new(
+                        line,
+                        "the aliases repeat too much of the file",
+                    ));
+                }
+                (node, 0)
             }
             Event::SequenceStart(_, anchor, _) | Event::MappingStart(_, anchor, _) => {
                 open.push(Open {
@@ -237,7 +200,10 @@ pub(crate) fn parse(text: &str, lines_before: usize) -> Result<Node, Mistake> {
         if let Some(parent) = open.last_mut() {
             parent.children.push(node);
         } else if node.present().is_some() && root.replace(node).is_some() {
-            return Err(Mistake::new(line, "expected only one YAML document"));
+            return Err(Mistake::new(
+                line,
+                "the file has several YAML documents; put each into a file of its own",
+            ));
         }
     }
     Ok(root.unwrap_or_else(|| Node::scalar(lines_before + 1, None)))
@@ -257,21 +223,21 @@ mod tests {
     }
 
     #[test]
-    fn common_syntax_errors_get_advice() {
-        for (text, advice) in [
-            ("```yaml\na: 1\n```", "Markdown"),
-            ("a:\u{a0}1\nb: 2", "non-breaking"),
-            ("a:\n\t- b: 1", "spaces instead of tabs"),
-        ] {
-            let mistake = parse_file(text).unwrap_err();
-            assert!(mistake.message.contains(advice), "{mistake:?}");
+    fn a_block_ends_with_a_line_break_only_if_its_last_line_does() {
+        for (text, value) in [("|\n  x", "x"), ("|\n  x\n", "x\n"), ("|\n  x\n# x", "x\n")] {
+            let root = parse(&format!("a: {text}"), 0).unwrap();
+            assert_eq!(root.get("a").unwrap().text().unwrap(), value);
         }
     }
 
     #[test]
     fn doubtful_documents_are_refused() {
         let deep = "[".repeat(100) + &"]".repeat(100);
+        let doubled = |level| format!("- &a{} [*a{level}, *a{level}]\n", level + 1);
+        let huge = format!("- &a0 x\n{}", String::from_iter((0..40).map(doubled)));
         for text in [
+            huge.as_str(),
+            "a: !b [c]",
             "a: 1\na: 2",
             "a: 1\n---\na: 2",
             "&a [*a]",

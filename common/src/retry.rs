@@ -1,16 +1,17 @@
-//! The retry policy of all connectors: exponential backoff with jitter, limited by a number of retries, a timeout, or both.
+//! The retry policy of all calls: exponential backoff with jitter, limited by a number of retries, a timeout, or both.
 //!
 //! [`Retry::run`] and [`Retry::run_blocking`] repeat a call. State machines, and loops whose wait must be interruptible, keep a [`Delays`].
 
 use std::time::{Duration, Instant};
 
 use backon::{BlockingRetryable, Retryable};
-use weir_common::backoff::Backoff;
+
+use crate::backoff::Backoff;
 
 /// When to retry and when to give up.
 ///
 /// The upper bound of the delay doubles from `first` to `longest`. Each delay is random between half of its bound and the bound, so that
-/// subtasks that failed together do not retry together.
+/// callers that failed together do not retry together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Retry {
     first: Duration,
@@ -63,7 +64,7 @@ impl Retry {
             multiplier: 2.0,
             jitter: 1.0 / 3.0,
         };
-        backoff.delay_jittered(failures)
+        backoff.delay(failures, rand::random())
     }
 
     /// Repeats `call` while it fails with an error that `is_transient` accepts. `is_transient` sees every error and may log it.
