@@ -4,9 +4,10 @@ use prost::Message as _;
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let files: Vec<_> = std::fs::read_dir("weir/v1")?
+        .chain(std::fs::read_dir("weir/jvm")?)
         .map(|entry| entry.map(|e| e.path()))
         .collect::<Result<_, _>>()?;
-    println!("cargo:rerun-if-changed=weir/v1");
+    println!("cargo:rerun-if-changed=weir");
     let descriptors = protox::compile(&files, ["."])?;
     let out = std::path::PathBuf::from(std::env::var("OUT_DIR")?);
     std::fs::write(out.join("descriptors.bin"), descriptors.encode_to_vec())?;
@@ -23,6 +24,15 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .boxed(".weir.v1.Sink.jar")
         .bytes(".weir.v1.Expr.physical")
         .bytes(".weir.v1.RaftStepRequest")
+        // These have secrets.
+        .skip_debug([
+            ".weir.jvm.OpenAttempt",
+            ".weir.jvm.S3",
+            ".weir.jvm.ResolvedJar",
+            ".weir.jvm.ResolvedTable",
+            ".weir.jvm.Question",
+            ".weir.jvm.Databases",
+        ])
         .btree_map(".")
         .compile_fds(descriptors)?;
     Ok(())
