@@ -3,7 +3,6 @@
 mod api;
 mod args;
 mod backfill;
-mod cluster_version;
 mod control;
 mod dead_letters;
 mod definition;

@@ -2,6 +2,8 @@
 
 pub mod completions;
 mod help;
+#[cfg(test)]
+mod names;
 
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use weir_common::config::Config;
@@ -57,11 +59,6 @@ pub enum Command {
         /// Shell to generate completions for.
         shell: Shell,
     },
-    // Earlier releases had these two groups at the top level.
-    #[command(flatten)]
-    UngroupedJob(JobAction),
-    #[command(flatten)]
-    UngroupedCluster(ClusterAction),
     /// Run the operators of one Flink program for a task manager.
     #[command(hide = true)]
     Worker {
@@ -77,24 +74,10 @@ pub enum Command {
 }
 
 impl Command {
-    fn job(&self) -> Option<&JobAction> {
-        match self {
-            Self::Job(action) | Self::UngroupedJob(action) => Some(action),
-            _ => None,
-        }
-    }
-
-    fn cluster(&self) -> Option<&ClusterAction> {
-        match self {
-            Self::Cluster(action) | Self::UngroupedCluster(action) => Some(action),
-            _ => None,
-        }
-    }
-
     fn starts_task_manager(&self) -> bool {
         matches!(
-            self.cluster(),
-            Some(ClusterAction::Taskmanager(TaskManagerCommand {
+            self,
+            Self::Cluster(ClusterAction::Taskmanager(TaskManagerCommand {
                 action: None
             }))
         )
@@ -105,11 +88,11 @@ impl Command {
         matches!(
             self,
             Self::Sql(_) | Self::Session(_) | Self::Test(_) | Self::App(AppCommand::Preview(_))
-        ) || matches!(self.job(), Some(JobAction::Plan(_)))
-            || matches!(self.job(), Some(JobAction::Run(command)) if command.local)
+        ) || matches!(self, Self::Job(JobAction::Plan(_)))
+            || matches!(self, Self::Job(JobAction::Run(command)) if command.local)
             || matches!(
-                self.cluster(),
-                Some(ClusterAction::Jobmanager(JobManagerCommand {
+                self,
+                Self::Cluster(ClusterAction::Jobmanager(JobManagerCommand {
                     change: None,
                     ..
                 }))
@@ -119,8 +102,8 @@ impl Command {
 
     /// Whether the engine runs in this process while a prompt or a result is on the screen.
     pub fn shows_results(&self) -> bool {
-        match self.job() {
-            Some(JobAction::Run(command)) => {
+        match self {
+            Self::Job(JobAction::Run(command)) => {
                 command.local || crate::code::program::kind_of(&command.file).is_some()
             }
             _ => matches!(
@@ -143,7 +126,7 @@ impl Cli {
             .try_get_matches()
             .or_else(|_| help::command().try_get_matches());
         let cli = matches.and_then(|mut matches| Self::from_arg_matches_mut(&mut matches));
-        cli.unwrap_or_else(|error| help::with_application_hint(error).exit())
+        cli.unwrap_or_else(|error| help::with_group_hint(error).exit())
     }
 
     pub fn load_config(&self) -> anyhow::Result<Config> {
@@ -161,7 +144,7 @@ impl Cli {
             command if command.uses_job_defaults() => Config::load_checked(file, &flags, check)?,
             _ => Config::load(file, &flags)?,
         };
-        if let Some(ClusterAction::Jobmanager(command)) = self.command.cluster() {
+        if let Command::Cluster(ClusterAction::Jobmanager(command)) = &self.command {
             anyhow::ensure!(
                 command.http.is_none() || command.change.is_none(),
                 "--http applies only when starting a job manager"

@@ -49,7 +49,7 @@ fn main() -> ExitCode {
 fn report(result: anyhow::Result<()>) -> u8 {
     match result {
         Ok(()) => 0,
-        // `weir job list | head`: who reads has what it wants.
+        // The reader has closed the pipe, as in `weir job list | head`.
         Err(error) if is_broken_pipe(&error) => BROKEN_PIPE,
         Err(error) => {
             errors::print(&error);
@@ -122,10 +122,8 @@ async fn dispatch(cli: Cli) -> anyhow::Result<()> {
         Command::Infer(args) => infer::run(&config, args).await,
         Command::Studio(args) => studio::run(&config, &cli.shared, args),
         Command::Flink(command) => flink::run(&config, command).await,
-        Command::Job(action) | Command::UngroupedJob(action) => job::run(config, action).await,
-        Command::Cluster(action) | Command::UngroupedCluster(action) => {
-            cluster::run(config, action).await
-        }
+        Command::Job(action) => job::run(config, action).await,
+        Command::Cluster(action) => cluster::run(config, action).await,
         Command::PlanProgram(args) => program::plan(&config, args).await,
         Command::Worker { .. } => worker::run().await,
         Command::Completions { shell } => completions::print(shell),

@@ -36,21 +36,6 @@ tests:
         eval_time: 26m
         exp_samples: []
 
-  - name: a job fails under a leader of an earlier release
-    interval: 1m
-    input_series:
-      - series: weir_jobs{state="FAILED"}
-        values: 0x14 1x20
-    promql_expr_test:
-      - expr: ALERTS{alertstate="firing", alertname!="WeirNoLeader"}
-        eval_time: 16m
-        exp_samples:
-          - labels: ALERTS{alertstate="firing", alertname="WeirJobFailed", severity="critical"}
-            value: 1
-      - expr: ALERTS{alertstate="firing", alertname!="WeirNoLeader"}
-        eval_time: 26m
-        exp_samples: []
-
   - name: a job restarts and its checkpoints fail
     interval: 1m
     input_series:

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Builds the Dockerfile's runtime stages around a binary, without a container registry or a daemon.
-# Usage, as root from the top of the checkout: tests/image/build.sh BINARY WORK-DIRECTORY [RELEASED-BINARY]
+# Usage, as root from the top of the checkout: tests/image/build.sh BINARY WORK-DIRECTORY
 set -euo pipefail
-binary=$1 work=$2 released=${3:-}
+binary=$1 work=$2
 buildah() { command buildah --root "$work/storage" --runroot "$work/state" --storage-driver overlay "$@"; }
 buildah rm --all
 
@@ -50,6 +50,3 @@ build() { # IMAGE CONTEXT BINARY DOCKERFILE FLINK-INSTALL TARGET...
 mkdir -p "$work/context/languages"
 rsync -a --delete --exclude __pycache__ --exclude '.*' --exclude /python/tests languages/python "$work/context/languages"
 build weir "$work/context" "$binary" deploy/docker/Dockerfile '1.20 --python' build python-packages flink-libraries flink base
-if [ -n "$released" ]; then
-  build weir-released "$work/released-context" "$released" "$work/released/deploy/docker/Dockerfile" 1.20 base flink
-fi

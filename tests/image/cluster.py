@@ -92,9 +92,9 @@ class Cluster(contextlib.ExitStack):
     def pod(self, name):
         return next(pod for pod in self.pods if pod.name == name)
 
-    def install(self, values, chart=CHART):
+    def install(self, values):
         """As `helm upgrade --install` does, it adds and removes pods, and replaces the changed ones one at a time."""
-        objects = self._render(values, chart)
+        objects = self._render(values)
         self.sources |= {item["metadata"]["name"]: item["data"] for item in objects if item["kind"] == "ConfigMap"}
         wanted = {pod["metadata"]["name"]: pod for item in objects if item["kind"] == "StatefulSet" for pod in manifests(item)}
         existing = {pod.name: pod for pod in self.pods}
@@ -175,11 +175,9 @@ class Cluster(contextlib.ExitStack):
             statements.append(allow | {"Action": ["s3:ListBucketMultipartUploads"], "Resource": [arn]})
         assert s3_status(self.sources["weir-s3"], "PUT", f"{bucket}?policy=", "--data", json.dumps({"Statement": statements})) == 204
 
-    def _render(self, values, chart):
-        # An earlier chart rejects the sections that it lacks.
-        known = yaml.safe_load((chart / "values.yaml").read_text())
-        production = {key: value for key, value in yaml.safe_load((CHART / "values-production.yaml").read_text()).items() if key in known}
-        command = [os.environ["WEIR_HELM"], "template", "weir", chart, "--namespace", "streams"]
+    def _render(self, values):
+        production = yaml.safe_load((CHART / "values-production.yaml").read_text())
+        command = [os.environ["WEIR_HELM"], "template", "weir", CHART, "--namespace", "streams"]
         for index, layer in enumerate((production, VALUES, values)):
             file = self.directory / f"values-{index}.json"
             file.write_text(json.dumps(layer))

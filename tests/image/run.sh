@@ -16,13 +16,8 @@ isolated=(unshare --mount --pid --fork --kill-child --mount-proc)
 
 exec 9>"$work/lock"
 flock 9
-# The upgrade test starts from this release, if tools/build-release.sh has built it.
-commit=90df8c1
-released=$WEIR_CACHE/released/$commit/weir
-rm -rf "$work/released" && mkdir "$work/released"
-if [ -x "$released" ]; then git archive $commit deploy | tar -x -C "$work/released"; else released=; fi
 echo "building the images; log: $work/build.log"
-$sudo "${isolated[@]}" tests/image/build.sh "$binary" "$work" "$released" >"$work/build.log" 2>&1 || { tail -n 30 "$work/build.log"; exit 1; }
+$sudo "${isolated[@]}" tests/image/build.sh "$binary" "$work" >"$work/build.log" 2>&1 || { tail -n 30 "$work/build.log"; exit 1; }
 echo "the pods' logs are in $work/runs"
 $sudo "${isolated[@]}" --net env WEIR_IMAGES="$work" WEIR_HELM="$helm" WEIR_S3_SERVER="$s3_server" \
   /usr/bin/python3 -B -m pytest -v --tb=short -p no:cacheprovider --basetemp "$work/runs" tests/image "${@:2}"

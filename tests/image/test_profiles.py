@@ -231,7 +231,7 @@ def test_both_teams_stay_exact_and_are_recovered(teams):
         pod.start()
     for pod in teams.pods:
         pod.wait_until_ready()
-    teams.weir("recover")
+    teams.weir("cluster", "recover")
     wait_for_progress(teams, NAMES)
     assert [teams.weir_json("app", "status", name)["spec"]["profile"] for name in NAMES] == ["pay", "shop"]
     assert "kept" in teams.weir("app", "snapshots", "sql", user="pay")

@@ -14,7 +14,7 @@ use weir_proto::v1;
 use crate::api::Api;
 use crate::eventually::eventually;
 use crate::ports::free_port;
-use crate::process::{Process, run, weir, weir_at};
+use crate::process::{Process, run, weir};
 use crate::tls;
 use crate::wire::{Block, Wire};
 
@@ -40,8 +40,6 @@ pub struct ClusterOptions {
     pub task_manager_conf: Vec<(String, String)>,
     /// Environment variables of all processes.
     pub environment: Vec<(String, String)>,
-    /// Binary of all processes and client commands; see [`Cluster::use_binary`].
-    pub binary: Option<PathBuf>,
     /// Puts a proxy in front of every process, for [`Cluster::block`].
     pub proxied: bool,
     /// In a proxied cluster, the time that each call to a job manager takes in addition.
@@ -194,20 +192,10 @@ impl Cluster {
         })
     }
 
-    /// Selects the binary for processes and client commands that start from now on. `None` is the
-    /// binary under test. Running processes are not affected.
-    pub fn use_binary(&mut self, binary: Option<&Path>) {
-        self.options.binary = binary.map(Path::to_owned);
-    }
-
-    fn weir(&self) -> Command {
-        self.options.binary.as_deref().map_or_else(weir, weir_at)
-    }
-
     fn base(&self, role: &str, data: &Path) -> Command {
-        let mut command = self.weir();
+        let mut command = weir();
         command.envs(self.options.environment.iter().cloned());
-        command.arg(role);
+        command.args(["cluster", role]);
         let mut set = |key: &str, value: String| {
             command.arg("--conf").arg(format!("{key}={value}"));
         };
@@ -324,8 +312,15 @@ impl Cluster {
         column: &str,
     ) -> anyhow::Result<BTreeMap<u64, String>> {
         let output = run(
-            self.weir()
-                .args(["jobmanager", "list", "--format", "json", "--jobmanager"])
+            weir()
+                .args([
+                    "cluster",
+                    "jobmanager",
+                    "list",
+                    "--format",
+                    "json",
+                    "--jobmanager",
+                ])
                 .arg(addresses),
             COMMAND_TIMEOUT,
         )?;
@@ -365,15 +360,21 @@ impl Cluster {
         Ok(())
     }
 
-    /// A client command with the cluster's addresses, `weir NAME ... --jobmanager A,B,C`.
+    /// `weir job NAME`, `weir sql` or `weir cluster recover`, with the cluster's addresses.
     pub fn command(&self, name: &str) -> Command {
-        let mut command = self.weir();
+        let mut command = weir();
         if let Some(tls) = &self.options.tls {
             for (key, value) in tls::settings(tls) {
                 command.arg("--conf").arg(format!("{key}={value}"));
             }
         }
+        let group = match name {
+            "sql" => None,
+            "recover" => Some("cluster"),
+            _ => Some("job"),
+        };
         command
+            .args(group)
             .arg(name)
             .arg("--jobmanager")
             .arg(self.addresses.join(","));

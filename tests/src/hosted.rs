@@ -61,7 +61,7 @@ pub fn local(program: &Path, line: &str) -> Command {
     library(line);
     let mut command = weir();
     command
-        .args(["run", "--local", "--wait"])
+        .args(["job", "run", "--local", "--wait"])
         .arg(program)
         .args(["--flink", line]);
     command

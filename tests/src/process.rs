@@ -35,22 +35,6 @@ pub fn weir_binary() -> PathBuf {
     binary
 }
 
-/// The binary of the first release, which has cluster version 1.
-pub fn released_binary() -> anyhow::Result<PathBuf> {
-    binary_of("3ef1433")
-}
-
-/// The binary of a released commit, which `make test-full` builds.
-pub fn binary_of(commit: &str) -> anyhow::Result<PathBuf> {
-    let path = crate::hosted::cache().join(format!("released/{commit}/weir"));
-    anyhow::ensure!(
-        path.is_file(),
-        "{} is missing: run `tools/build-release.sh {commit}`",
-        path.display()
-    );
-    Ok(path)
-}
-
 /// A command of the binary, without the environment's WEIR_ settings and without a way to AWS.
 ///
 /// `WEIR_TEST_MEMORY_BYTES` replaces the default memory budget of every task manager. With 1, every batch evicts all state.
@@ -58,7 +42,7 @@ pub fn weir() -> Command {
     weir_at(&weir_binary())
 }
 
-/// Like [`weir`], with another binary.
+/// Like [`weir`], for a program that starts it.
 pub fn weir_at(binary: &Path) -> Command {
     let mut command = Command::new(binary);
     for (key, _) in std::env::vars_os() {

@@ -21,7 +21,6 @@ pub enum AppCommand {
     /// Show what each sink would receive. Writes nothing and needs no service.
     Preview(super::local::preview::PreviewArgs),
     /// Cancel the backfill in progress. The current version keeps running.
-    #[command(alias = "cancel")]
     CancelBackfill(NameArgs),
     /// Convert a Zeppelin note of MSF Studio (.zpln) to a Jupyter notebook.
     Import(ImportArgs),
@@ -99,7 +98,7 @@ pub struct RestoreArgs {
     #[arg(long, value_name = "PATH", value_hint = FilePath, group = "state")]
     pub from_savepoint: Option<String>,
     /// Start with empty state. Sources begin at their configured start position.
-    #[arg(long, visible_alias = "no-snapshot", group = "state")]
+    #[arg(long, group = "state")]
     pub no_state: bool,
     /// Drop saved state that matches no operator, instead of failing.
     #[arg(long)]

@@ -5,13 +5,11 @@ use std::io::{Write, stdout};
 use serde_json::json;
 use weir_common::config::Config;
 use weir_common::problem::ErrorCode;
-use weir_jobmanager::meta::version::CLUSTER_VERSION_4;
 use weir_proto::v1;
 use weir_status::application as json;
 
 use super::api::{Api, request_id};
 use super::args::{DeleteArgs, RescaleArgs, SnapshotArgs, StartArgs, StopArgs, TagArgs};
-use super::cluster_version;
 use super::text;
 use super::wait::{Command, has_succeeded};
 use crate::args::NameArgs;
@@ -77,9 +75,6 @@ pub async fn delete(config: &Config, args: DeleteArgs) -> anyhow::Result<()> {
     );
     let drops_slots =
         args.drop_replication_slots || (may_ask && !slots.is_empty() && confirm(&question)?);
-    if drops_slots {
-        cluster_version::require(&command.api, "drop replication slots", CLUSTER_VERSION_4).await?;
-    }
     let request = v1::DeleteApplicationRequest {
         name: command.name.clone(),
         request_id: request_id(),

@@ -100,7 +100,6 @@ pub async fn submit(
         expected_version,
         ..with_code(config, &api, &definition, spec.clone()).await?
     };
-    super::cluster_version::check(&api, &request).await?;
     let mut response = send(&mut api, request.clone()).await;
     if response.as_ref().is_err_and(asks_for_hosting)
         && request.program.is_none()

@@ -13,10 +13,8 @@ use weir_sql::hosting::script_jars;
 use super::api::Api;
 use super::definition::Definition;
 use super::progress::Progress;
-use super::text;
 use crate::args::ProgramArgs;
 use crate::code::files;
-use crate::code::java;
 use crate::code::program::{self, LocalProgram};
 use crate::develop::sql::hosted::{Script, Venue};
 
@@ -51,27 +49,17 @@ pub async fn of_script(
     let (files, properties) = (definition.files(), properties(spec));
     let files: Vec<&Path> = files.iter().map(AsRef::as_ref).collect();
     let script = Script::new(&text, &files, spec.settings.clone(), Some(&properties));
-    let program = with_jars(api, venue, &script).await;
+    let program = with_jars(venue, &script).await;
     program.map_err(|error| definition.explain(error))
 }
 
 /// The job manager decides whether the script is native, so this needs no JVM.
-async fn with_jars(
-    api: &Api,
-    venue: Venue<'_>,
-    script: &Script<'_>,
-) -> anyhow::Result<Option<LocalProgram>> {
+async fn with_jars(venue: Venue<'_>, script: &Script<'_>) -> anyhow::Result<Option<LocalProgram>> {
     // The detection or the job manager reports a script that cannot be read.
     let own = script_jars(script.text, &script.defaults, script.properties).unwrap_or_default();
-    if own.is_empty() || !java::is_supported(&api.cluster).await? {
-        let Some(hosted) = script.hosted(venue, None).await? else {
-            return Ok(None);
-        };
-        // A newer cluster returns the warning.
-        if !java::is_supported(&api.cluster).await? {
-            text::warn(&[hosted.warning]);
-        }
-        return Ok(Some(hosted.program));
+    if own.is_empty() {
+        let hosted = script.hosted(venue, None).await?;
+        return Ok(hosted.map(|hosted| hosted.program));
     }
     // If it is hosted after all, it needs the jars of built-in connectors too.
     let mut jars = match script.detect(Venue::ClusterWithHostedState, None).await {

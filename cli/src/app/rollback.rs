@@ -3,14 +3,13 @@
 use std::io::{Write, stdout};
 
 use weir_common::config::Config;
-use weir_jobmanager::meta::version::CLUSTER_VERSION_4;
 use weir_proto::v1;
 use weir_status::application as json;
 
 use super::api::request_id;
 use super::args::RollbackArgs;
 use super::wait::Command;
-use super::{backfill, cluster_version, text};
+use super::{backfill, text};
 use crate::args::OutputFormat;
 use crate::output::terminal::notice;
 
@@ -27,10 +26,6 @@ pub async fn run(config: &Config, args: RollbackArgs) -> anyhow::Result<()> {
         dry_run: args.dry_run,
         ..Default::default()
     };
-    if request.backfill.is_some() {
-        cluster_version::require(&command.api, "roll back with --backfill", CLUSTER_VERSION_4)
-            .await?;
-    }
     let response = command.api.rollback_application(request).await?;
     text::warn(&response.warnings);
     let fields = json::rollback(&command.name, &response, args.dry_run);

@@ -31,8 +31,7 @@ pub fn merged(
     merged
 }
 
-/// Settings as SET statements before a submitted script. Unlike a new field of the request, they
-/// cannot be ignored by an older job manager.
+/// Settings as SET statements before a submitted script.
 pub struct Preamble(String);
 
 impl Preamble {

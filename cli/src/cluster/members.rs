@@ -53,8 +53,7 @@ async fn describe(config: &Config, addresses: &[String]) -> anyhow::Result<v1::G
 
 async fn list_job_managers(config: &Config, command: ClusterCommand) -> anyhow::Result<()> {
     let cluster = describe(config, &command.jobmanager).await?;
-    // Job managers that predate cluster versions report 0.
-    let cluster_version = cluster.cluster_version.max(1);
+    let cluster_version = cluster.cluster_version;
     let mut table = table(&[
         "ID",
         "ADDRESS",
@@ -112,8 +111,7 @@ pub async fn list_task_managers(config: &Config, command: ClusterCommand) -> any
     for member in &cluster.task_managers {
         let state = if member.draining { "draining" } else { "up" };
         let version = reported(&member.version);
-        // Task managers that predate job graph versions report 0.
-        let supported = member.max_job_graph_version.max(1);
+        let supported = member.max_job_graph_version;
         if command.format == OutputFormat::Json {
             let line = json!({
                 "id": member.task_manager_id, "address": member.address, "slots": member.slots,

@@ -2,7 +2,7 @@
 
 use std::io::Write;
 
-use clap::ValueEnum;
+use clap::{CommandFactory as _, ValueEnum};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Shell {
@@ -25,7 +25,7 @@ pub fn print(shell: Shell) -> anyhow::Result<()> {
 
 /// The generators also offer hidden subcommands, and clap cannot remove one.
 fn visible_command() -> clap::Command {
-    let all = super::help::without_ungrouped();
+    let all = super::Cli::command();
     let visible = all.get_subcommands().filter(|it| !it.is_hide_set());
     let command = clap::Command::new("weir").version(env!("CARGO_PKG_VERSION"));
     command

@@ -132,20 +132,8 @@ const EXAMPLES: &[(&str, &[(&str, &str)])] = &[
 
 /// The command line as the help shows it.
 pub fn command() -> Command {
-    let root = without_ungrouped().mut_subcommand("app", |app| grouped(app, APP_GROUPS));
+    let root = Cli::command().mut_subcommand("app", |app| grouped(app, APP_GROUPS));
     with_examples(grouped(root, GROUPS), "")
-}
-
-/// The ungrouped spellings keep working, but are not offered.
-pub fn without_ungrouped() -> Command {
-    Cli::command().mut_subcommands(|command| {
-        let name = command.get_name();
-        if JobAction::has_subcommand(name) || ClusterAction::has_subcommand(name) {
-            command.hide(true)
-        } else {
-            command
-        }
-    })
 }
 
 fn heading(title: &str) -> String {
@@ -197,15 +185,24 @@ fn with_examples(command: Command, path: &str) -> Command {
     command.after_help(text)
 }
 
-/// Points from `weir deploy` to `weir app deploy`.
-pub fn with_application_hint(mut error: clap::Error) -> clap::Error {
+/// Points from `weir deploy` to `weir app deploy`, and likewise to the commands of the other groups.
+pub fn with_group_hint(mut error: clap::Error) -> clap::Error {
     if error.kind() == ErrorKind::InvalidSubcommand
         && let Some(ContextValue::String(name)) = error.get(ContextKind::InvalidSubcommand)
-        && AppCommand::has_subcommand(name)
     {
-        let hint = StyledStr::from(format!("for an application, run 'weir app {name}'"));
-        error.remove(ContextKind::SuggestedSubcommand);
-        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![hint]));
+        let groups = [
+            (AppCommand::has_subcommand(name), "an application", "app"),
+            (JobAction::has_subcommand(name), "a plain job", "job"),
+            (ClusterAction::has_subcommand(name), "a cluster", "cluster"),
+        ];
+        let found = groups.iter().filter(|(has_command, ..)| *has_command);
+        let hints = Vec::from_iter(found.map(|(_, subject, group)| {
+            StyledStr::from(format!("for {subject}, run 'weir {group} {name}'"))
+        }));
+        if !hints.is_empty() {
+            error.remove(ContextKind::SuggestedSubcommand);
+            error.insert(ContextKind::Suggested, ContextValue::StyledStrs(hints));
+        }
     }
     error
 }
@@ -230,6 +227,22 @@ mod tests {
         let root = command();
         assert_grouped(&root, GROUPS);
         assert_grouped(root.find_subcommand("app").unwrap(), APP_GROUPS);
+    }
+
+    #[test]
+    fn a_command_without_its_group_is_refused_with_the_full_spelling() {
+        for (name, groups) in [
+            ("deploy", &["app"][..]),
+            ("run", &["job"]),
+            ("stop", &["app", "job"]),
+            ("taskmanager", &["cluster"]),
+        ] {
+            let error = command().try_get_matches_from(["weir", name]).unwrap_err();
+            let text = with_group_hint(error).to_string();
+            for group in groups {
+                assert!(text.contains(&format!("'weir {group} {name}'")), "{text}");
+            }
+        }
     }
 
     #[test]

@@ -31,7 +31,6 @@ use crate::job::programs::Uploads;
 use crate::job::states::check_drainable;
 use crate::leadership::Layers;
 use crate::leadership::leader::Leader;
-use crate::raft::meta::version::CLUSTER_VERSION_2;
 use crate::storage::files::StorageError;
 
 const MAX_WAIT: Duration = Duration::from_secs(30);
@@ -127,10 +126,6 @@ impl ApplicationApi {
         check_application_name(name)?;
         request_id::check_length(request_id)?;
         let leader = self.current().await?;
-        let supported = leader.term.view().require_version(CLUSTER_VERSION_2);
-        supported.map_err(|error| {
-            Status::failed_precondition(format!("applications are not available yet: {error}"))
-        })?;
         application::follow_ended_job(&leader.applications, name)
             .await
             .map_err(|error| propose_status(&error))?;

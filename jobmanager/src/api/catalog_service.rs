@@ -16,7 +16,6 @@ use crate::job::planning::is_shown;
 use crate::leadership::Layers;
 use crate::leadership::leader::Leader;
 use crate::raft::meta::catalog::{self, UpdateError};
-use crate::raft::meta::version::CLUSTER_VERSION_2;
 
 /// Answers on the leader. Followers relay their calls.
 pub struct Catalogs {
@@ -46,11 +45,7 @@ impl CatalogService for Catalogs {
     ) -> Result<Response<v1::GetCatalogResponse>, Status> {
         let caller = Principal::of(&request)?;
         let leader = self.current().await?;
-        let (record, version) = {
-            let view = leader.term.view();
-            let version = view.require_version(CLUSTER_VERSION_2);
-            (Arc::clone(&view.catalog), version)
-        };
+        let record = Arc::clone(&leader.term.view().catalog);
         let redacted = !caller.has_role(Role::Operator) || caller.is_limited();
         let mut entries: Vec<v1::CatalogEntry> =
             match request.get_ref().known_revision == Some(record.revision) {
@@ -63,10 +58,10 @@ impl CatalogService for Catalogs {
                 false => record.entries.clone(),
             };
         entries.retain(|entry| is_shown(&leader.jobs, &caller.profiles, &entry.name));
-        let read_only_reason = match version {
-            _ if redacted => format!("'{}' may not change the shared catalog", caller.name),
-            Err(error) => format!("the shared catalog is not available yet: {error}"),
-            Ok(()) => String::new(),
+        let read_only_reason = if redacted {
+            format!("'{}' may not change the shared catalog", caller.name)
+        } else {
+            String::new()
         };
         Ok(Response::new(v1::GetCatalogResponse {
             revision: record.revision,

@@ -19,6 +19,7 @@ use crate::job::action::Input;
 use crate::leadership::Layers;
 use crate::leadership::leader::Leader;
 use crate::monitor::applications::append_job_lines;
+use crate::raft::meta::version::{PREVIOUS_JOB_GRAPH_VERSION, PREVIOUS_RELEASE};
 
 /// More slots than this on one task manager are a mistake.
 const SLOTS_MAX: u32 = 4096;
@@ -56,6 +57,13 @@ impl JobManagerControl for ControlService {
             return Err(Status::invalid_argument(format!(
                 "taskmanager.slots must be between 1 and {SLOTS_MAX}, but is {}",
                 request.slots
+            )));
+        }
+        if request.max_job_graph_version < PREVIOUS_JOB_GRAPH_VERSION {
+            return Err(Status::failed_precondition(format!(
+                "this task manager runs a release before {PREVIOUS_RELEASE}, and the job manager runs {}; \
+                 restart the task manager with that release",
+                weir_proto::WEIR_VERSION
             )));
         }
         self.reach.called_by(&request.task_manager_id);

@@ -58,7 +58,6 @@ impl From<RequestError> for Status {
             RequestError::Storage(error) => error.into(),
             RequestError::Backup(error @ BackupError::Taken(_)) => refusal_status(error.into()),
             RequestError::Backup(error) => Problem::from(error).into(),
-            RequestError::Version(error) => Self::failed_precondition(error.to_string()),
             RequestError::Log(error) => propose_status(&error),
             RequestError::Failed(problem) => problem.into(),
         }

@@ -11,7 +11,7 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
-use tonic::{Code, Request, Response, Status};
+use tonic::{Request, Response, Status};
 use weir_access::Principal;
 use weir_application::reconcile::{RecordExt as _, Refusal};
 use weir_proto::v1;
@@ -151,13 +151,6 @@ fn probe(
     addresses.into_iter().map(ask).collect()
 }
 
-fn reason(status: &Status) -> &str {
-    match status.code() {
-        Code::Unimplemented => "the task manager is too old for this; upgrade it",
-        _ => status.message(),
-    }
-}
-
 async fn stacks(leader: &Layers, job: &v1::JobRecord) -> Vec<v1::WorkerStacks> {
     let (mut workers, mut bytes) = (Vec::new(), 0);
     let mut answers = probe(leader, job, None);
@@ -166,7 +159,7 @@ async fn stacks(leader: &Layers, job: &v1::JobRecord) -> Vec<v1::WorkerStacks> {
             Ok(response) => response.workers,
             Err(status) => vec![v1::WorkerStacks {
                 worker: "Workers".to_owned(),
-                error: reason(&status).to_owned(),
+                error: status.message().to_owned(),
                 ..Default::default()
             }],
         };

@@ -1,5 +1,7 @@
 //! RaftTransport: messages of the other job managers, and members that come in.
 
+use std::sync::Once;
+
 use protobuf::Message as _;
 use raft::prelude::Message;
 use tonic::{Request, Response, Status};
@@ -10,8 +12,8 @@ use crate::api::errors::{not_leader, propose_status};
 use crate::raft::RaftHandle;
 use crate::raft::entry::INCARNATION_KEY;
 use crate::raft::membership::Change;
-use crate::raft::meta::version::{MAX_CLUSTER_VERSION, reported};
-use crate::raft::upgrade::{self, Build};
+use crate::raft::meta::version::MAX_CLUSTER_VERSION;
+use crate::raft::upgrade::{self, Build, TooOld};
 
 /// Gives what comes to the node, if it comes from a member of this cluster and is meant for this data folder.
 pub struct RaftService {
@@ -48,12 +50,10 @@ impl RaftTransport for RaftService {
         }
         let sender = Build {
             version: request.from_version,
-            max_cluster_version: reported(request.from_max_cluster_version),
+            max_cluster_version: request.from_max_cluster_version,
         };
         self.raft.step(messages, sender);
-        Ok(Response::new(v1::RaftStepResponse {
-            accepts_batches: true,
-        }))
+        Ok(Response::new(v1::RaftStepResponse {}))
     }
 
     async fn describe(
@@ -110,10 +110,18 @@ impl RaftTransport for RaftService {
 }
 
 impl RaftService {
-    /// Every release stops when a peer answers its Raft message with PERMISSION_DENIED.
+    /// Every release stops when a peer answers its Raft message with PERMISSION_DENIED. So an older cluster, into which
+    /// somebody rolls this release, gets another code and keeps running.
     fn check_version(&self, id: u64, max_cluster_version: u32) -> Result<(), Status> {
-        upgrade::admit(&self.raft.view().read(), id, max_cluster_version)
-            .map_err(|error| Status::permission_denied(error.to_string()))
+        static REPORTED: Once = Once::new();
+        let admitted = upgrade::admit(&self.raft.view().read(), id, max_cluster_version);
+        admitted.map_err(|error| match error {
+            TooOld::ForLog { .. } => Status::permission_denied(error.to_string()),
+            TooOld::ForRelease { .. } => {
+                REPORTED.call_once(|| tracing::error!("{error}"));
+                Status::failed_precondition(error.to_string())
+            }
+        })
     }
 
     fn check_ends(&self, request: &v1::RaftStepRequest) -> Result<(), Status> {

@@ -11,7 +11,6 @@ use weir_edits::ledger::History;
 use weir_job::Job;
 use weir_job::rescale::Rescale;
 use weir_planning::backfill::{plan, previous_version, was_interrupted};
-use weir_planning::context::Cluster as _;
 use weir_proto::v1;
 
 use super::effects::Setback;
@@ -84,9 +83,6 @@ pub(super) async fn next_ledger(
     name: &str,
     round: &Round,
 ) -> Result<Outcome, Setback> {
-    if !applications.keeps_ledgers() {
-        return Ok(Outcome::Ledger(None));
-    }
     let record = prepare::read(applications, name)
         .0
         .ok_or_else(|| prepare::no_version(round.version))?;
@@ -99,7 +95,7 @@ pub(super) async fn next_ledger(
             applications.env.clock.now_ms(),
         )
         .map_err(|error| Setback::Final(error.into()))?;
-    Ok(Outcome::Ledger(Some(ledger)))
+    Ok(Outcome::Ledger(ledger))
 }
 
 /// What a round is planned from.

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use weir_application::health::wording::HANDOVER;
 use weir_application::reconcile::{self, Decision, Limits, Observation, RecordExt as _};
-use weir_common::backoff::Backoff;
 use weir_common::config::DEFAULT_PROFILE;
 use weir_common::ids::JobId;
+use weir_common::retry::Retry;
 use weir_proto::v1;
 use weir_proto::v1::meta_command::Command;
 
@@ -16,7 +16,6 @@ use super::Link;
 use super::effects::Effects;
 use crate::application::Applications;
 use crate::job::status::JobStatus;
-use crate::raft::meta::version::CLUSTER_VERSION_3;
 use crate::raft::meta::view::has_ended;
 use crate::storage::backup::guard::{self, Check};
 use crate::storage::backup::{BackupError, lease};
@@ -79,8 +78,7 @@ impl Driver {
         let monotonic_ms = self.applications.term.monotonic_ms();
         let owned_since_ms = self.owned_since_ms.unwrap_or(monotonic_ms);
         self.owned_since_ms = record.state().taken_by.is_empty().then_some(owned_since_ms);
-        let has_profiles = !self.applications.env.config.profiles.is_empty()
-            && self.applications.term.view().cluster_version() >= CLUSTER_VERSION_3;
+        let has_profiles = !self.applications.env.config.profiles.is_empty();
         let new_job_id = JobId::random();
         let observation = Observation {
             now_ms: self.applications.env.clock.now_ms(),
@@ -144,7 +142,7 @@ impl Driver {
             Err(error) => {
                 tracing::debug!(application = %self.name, "failed to record a step: {error}");
                 if self.failures > 0 {
-                    tokio::time::sleep(Backoff::CALLS.delay_jittered(self.failures)).await;
+                    tokio::time::sleep(Retry::CALLS.delay(self.failures)).await;
                 }
                 self.failures = self.failures.saturating_add(1);
             }

@@ -22,9 +22,7 @@ pub async fn check(
     name: &str,
     request: &v1::DeployApplicationRequest,
 ) -> Result<Option<String>, RequestError> {
-    if !guard::has_tenure(&applications.storage).await? {
-        return Ok(None);
-    }
+    guard::wait_for_tenure(&applications.storage).await?;
     let is_recovering = tokio::time::timeout(TIMEOUT, applications.recovery.read())
         .await
         .is_err();

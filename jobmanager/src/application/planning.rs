@@ -19,7 +19,6 @@ use crate::cluster::members::{Booking, Tenant};
 use crate::cluster::provisioning;
 use crate::job::profile::Profile;
 use crate::job::programs::{self, Java, Object, Planner, Requester, Uploads, planning_error};
-use crate::raft::meta::version::{CLUSTER_VERSION_3, CLUSTER_VERSION_4};
 use crate::storage::files::{copy_files, store_artifacts};
 
 /// `record` is `None` for a new application.
@@ -52,20 +51,6 @@ impl Cluster for Applications {
 
     fn applications(&self) -> Vec<Arc<v1::ApplicationRecord>> {
         self.term.view().applications().cloned().collect()
-    }
-
-    fn require_version_3(&self) -> Result<()> {
-        let supported = self.term.view().require_version(CLUSTER_VERSION_3);
-        supported.map_err(|error| {
-            planning_error(Problem::new(
-                ErrorCode::FailedPrecondition,
-                error.to_string(),
-            ))
-        })
-    }
-
-    fn keeps_ledgers(&self) -> bool {
-        self.term.view().cluster_version() >= CLUSTER_VERSION_4
     }
 
     fn check_memory(&self, spec: &v1::ApplicationSpec, graph: &v1::JobGraph) -> Result<()> {

@@ -15,7 +15,6 @@ use weir_proto::v1::recovered_application::Action;
 
 use crate::application::Applications;
 use crate::application::{RequestError, follow_ended_job};
-use crate::raft::meta::version::CLUSTER_VERSION_3;
 use crate::storage::backup::content::{self, BackupExt as _};
 use crate::storage::backup::guard::{self, Check};
 use crate::storage::backup::journal::Journal;
@@ -43,9 +42,7 @@ pub async fn on_request(
     request: &v1::RecoverApplicationsRequest,
     caller: &str,
 ) -> Result<v1::RecoverApplicationsResponse, RequestError> {
-    let supported = applications.term.view().require_version(CLUSTER_VERSION_3);
-    supported.map_err(RequestError::from)?;
-    guard::has_tenure(&applications.storage).await?;
+    guard::wait_for_tenure(&applications.storage).await?;
     let _recovering = applications.recovery.write().await;
     let wanted = match request.from_cluster.as_str() {
         "" => Wanted::Obvious {

@@ -4,7 +4,6 @@ use weir_application::reconcile::Refusal;
 use weir_common::problem::{ErrorCode, Problem};
 
 use crate::raft::ProposeError;
-use crate::raft::meta::version::VersionTooLow;
 use crate::storage::backup::BackupError;
 use crate::storage::files::StorageError;
 
@@ -21,8 +20,6 @@ pub enum RequestError {
     #[error(transparent)]
     Backup(#[from] BackupError),
     #[error(transparent)]
-    Version(#[from] VersionTooLow),
-    #[error(transparent)]
     Log(#[from] ProposeError),
     /// Has only a general cause, such as an outage or a missing permission.
     #[error(transparent)]
@@ -36,7 +33,7 @@ impl RequestError {
             Self::Log(error) => {
                 return matches!(error, ProposeError::NotLeader | ProposeError::Unknown(_));
             }
-            Self::Refused(_) | Self::Version(_) => return false,
+            Self::Refused(_) => return false,
             Self::Storage(error) => error.into(),
             Self::Backup(error) => error.into(),
             Self::Rejected(problem) | Self::Failed(problem) => problem,

@@ -12,7 +12,6 @@ use weir_proto::v1::meta_command::Command as MetaCommand;
 use super::RequestError;
 use crate::application::Applications;
 use crate::raft::ProposeError;
-use crate::raft::meta::version::CLUSTER_VERSION_2;
 use crate::storage::Candidate;
 use crate::storage::backup::guard::{self, Check};
 use crate::storage::backup::{BackupError, borrowers};
@@ -39,10 +38,6 @@ pub async fn submit(
     artifacts: Option<Artifacts>,
     authorize: impl Fn(&v1::ApplicationRecord) -> Result<(), Problem>,
 ) -> Result<Accepted, RequestError> {
-    applications
-        .term
-        .view()
-        .require_version(CLUSTER_VERSION_2)?;
     // A request that changes nothing is answered from the local state, which must be current.
     applications.term.raft.read_barrier().await?;
     let mut stored = None;

@@ -155,7 +155,7 @@ impl Members {
             memory: None,
             draining: request.draining,
             version: request.version.clone(),
-            max_job_graph_version: request.max_job_graph_version.max(1),
+            max_job_graph_version: request.max_job_graph_version,
             profile: request.profile.clone(),
             pool: PoolName {
                 pool: &request.pool,

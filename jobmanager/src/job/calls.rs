@@ -23,7 +23,6 @@ use crate::cluster::members::{Members, Wanted};
 use crate::cluster::scheduler::place::Shortage;
 use crate::job::Jobs;
 use crate::raft::ProposeError;
-use crate::raft::meta::version::CLUSTER_VERSION_2;
 use crate::raft::meta::view::{has_ended, newest_checkpoint_id};
 use crate::raft::rebuild::SKIPPED_CHECKPOINTS;
 use crate::storage::backup::guard::{self, Check};
@@ -66,10 +65,7 @@ pub(super) fn of(jobs: Arc<Jobs>, context: &Context, base: String, action: Actio
                 restored_checkpoint_id: choice.restore.checkpoint_id,
                 parallelism: rescale.parallelism,
                 vertices: rescale.vertices,
-                fallback: match jobs.term.view().cluster_version() >= CLUSTER_VERSION_2 {
-                    true => choice.restore.fallback.clone(),
-                    false => String::new(),
-                },
+                fallback: choice.restore.fallback.clone(),
             };
             start_attempt(jobs, start, choice).boxed()
         }

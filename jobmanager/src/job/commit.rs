@@ -75,14 +75,12 @@ impl Commit {
             jobs.cluster
                 .suspect(&self.attempt.fence.job_id, &error.unreached, 1);
         })?;
-        match committed {
-            Some(committed) if committed != self.subtasks => {
-                let count = self.subtasks.abs_diff(committed);
-                return Err(CommitError::MissingSubtasks { count });
-            }
-            Some(_) if self.has_marker => self.write_marker(jobs, id).await,
-            // Task managers of release 0.1.0 do not report who has committed.
-            Some(_) | None => {}
+        if committed != self.subtasks {
+            let count = self.subtasks.abs_diff(committed);
+            return Err(CommitError::MissingSubtasks { count });
+        }
+        if self.has_marker {
+            self.write_marker(jobs, id).await;
         }
         Ok(())
     }

@@ -9,8 +9,8 @@ use futures::future::join_all;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tonic::{Code, Status};
-use weir_common::backoff::Backoff;
 use weir_common::limits::CONTROL_CALL_TIMEOUT;
+use weir_common::retry::Retry;
 use weir_proto::v1;
 
 use super::deployment::Deployment;
@@ -210,14 +210,8 @@ pub async fn trigger(
             let request = request.clone();
             async move {
                 let mut client = pool.client(address, &attempt.profile)?;
-                let drain = request.drain;
                 let triggered = client.trigger_checkpoint(request);
-                let answer = call("TriggerCheckpoint", CONTROL_CALL_TIMEOUT, triggered).await?;
-                if drain && !answer.drain {
-                    return Err(Status::failed_precondition(
-                        "its release cannot drain a job; upgrade it, or stop without draining",
-                    ));
-                }
+                call("TriggerCheckpoint", CONTROL_CALL_TIMEOUT, triggered).await?;
                 Ok(())
             }
         })
@@ -226,25 +220,24 @@ pub async fn trigger(
 }
 
 /// Says that a checkpoint is complete, or never will be. Returns the number of subtasks that have
-/// committed it, if all task managers report that.
+/// committed it.
 pub async fn notify(
     pool: &TaskManagers,
     attempt: &Attempt,
     checkpoint_id: u64,
     completed: bool,
-) -> Result<Option<usize>, CallError> {
-    let counts = Mutex::new(Vec::new());
-    let counts_here = &counts;
+) -> Result<usize, CallError> {
+    let count = Mutex::new(0);
+    let count_here = &count;
     let errors = attempt
         .on_all(|_, address| async move {
             let answer = notify_one(pool, attempt, address, checkpoint_id, completed).await?;
-            let count = answer.committed_subtasks.map(|count| count as usize);
-            counts_here.lock().push(count);
+            *count_here.lock() += answer.committed_subtasks() as usize;
             Ok(())
         })
         .await;
     CallError::check("", &errors)?;
-    Ok(counts.into_inner().into_iter().sum())
+    Ok(count.into_inner())
 }
 
 async fn notify_one(
@@ -258,9 +251,7 @@ async fn notify_one(
         true => NOTIFY_TRIES,
         false => GIVE_UP_TRIES,
     };
-    let mut tries = 0;
-    loop {
-        tries += 1;
+    let notify = || async {
         let request = v1::NotifyCheckpointRequest {
             fence: Some(attempt.fence.clone()),
             checkpoint_id,
@@ -268,15 +259,14 @@ async fn notify_one(
         };
         let mut client = pool.client(address, &attempt.profile)?;
         let notified = client.notify_checkpoint(request);
-        match call("NotifyCheckpoint", COMMIT_TIMEOUT, notified).await {
-            Ok(answer) => return Ok(answer),
-            // Commits are idempotent: a lost answer is asked for again.
-            Err(status) if status.code() == Code::Unavailable && tries < most => {
-                tokio::time::sleep(Backoff::CALLS.delay_jittered(tries)).await;
-            }
-            Err(status) => return Err(status),
-        }
-    }
+        call("NotifyCheckpoint", COMMIT_TIMEOUT, notified).await
+    };
+    // Commits are idempotent: a lost answer is asked for again.
+    let is_lost = |status: &Status| status.code() == Code::Unavailable;
+    Retry::CALLS
+        .max_retries(most - 1)
+        .run(notify, is_lost)
+        .await
 }
 
 /// Tears the attempt down, but for the subtasks of some vertices, on those task managers that `lives` says are there; gives those that

@@ -116,7 +116,7 @@ impl Departure {
         });
         match tokio::time::timeout(CALL_TIMEOUT, call).await.ok()? {
             Ok(response) => Some(response.into_inner()),
-            // An earlier release suspends nothing.
+            // Release 0.3.0 suspends nothing.
             Err(status) => (status.code() == Code::Unimplemented).then_some(v1::LeaveResponse {
                 is_leaving: false,
                 has_busy_jobs: Some(false),

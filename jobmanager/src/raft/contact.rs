@@ -1,6 +1,4 @@
 //! Whether a follower is in step with its leader. Pure.
-//!
-//! This uses only the messages that every release sends, so it also works under an older leader during a rolling upgrade.
 
 use std::time::{Duration, Instant};
 

@@ -55,8 +55,6 @@ pub(super) struct Driver {
     pub(super) heard: HashMap<u64, Instant>,
     pub(super) contact: Contact,
     pub(super) builds: Builds,
-    /// See [`upgrade::next_version`].
-    pub(super) founded_with: Option<u32>,
     /// Term and index of the last entry by which this member proposed to raise the cluster version.
     pub(super) raise: Option<(u64, u64)>,
     /// Tells this run's entries from those of a former run of the same member.
@@ -156,7 +154,7 @@ impl Driver {
             }
             Input::Expelled { why } => return Err(why),
             // Only before this member takes part; or handled by the loop.
-            Input::Found { .. } | Input::Stop => {}
+            Input::Found | Input::Stop => {}
         }
         Ok(())
     }
@@ -280,7 +278,7 @@ impl Driver {
         {
             return;
         }
-        let next = upgrade::next_version(&view, &self.builds, &self.seen(), self.founded_with);
+        let next = upgrade::next_version(&view, &self.builds, &self.seen());
         let Some(version) = next else {
             return;
         };
@@ -514,8 +512,9 @@ impl Driver {
         let raft = &self.raft.raft;
         let has_state = self.raft.store().has_state();
         let before = *self.status.borrow();
-        // A new leader first completes a version change, so a new cluster starts at the newest.
-        let ready = (before.leading && before.term == raft.term) || !self.is_raising_version();
+        // A new leader first completes a version change, so a new or upgraded cluster starts at the newest.
+        let ready = (before.leading && before.term == raft.term)
+            || (!self.is_raising_version() && upgrade::can_serve(&self.view.read()));
         let in_step = raft.state == StateRole::Follower
             && self.applied_term == raft.term
             && self.conf_state.voters.contains(&self.who.id)

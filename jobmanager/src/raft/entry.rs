@@ -11,7 +11,7 @@ use weir_proto::v1;
 use super::handle::RaftHandle;
 use super::membership::{Description, Entry, entry};
 use super::network::Links;
-use crate::raft::meta::version::{MAX_CLUSTER_VERSION, reported};
+use crate::raft::meta::version::MAX_CLUSTER_VERSION;
 
 const ASK_EVERY: Duration = Duration::from_millis(100);
 const ASK_LATER: Duration = Duration::from_secs(1);
@@ -38,21 +38,17 @@ pub async fn come_in(
     is_new: impl Future<Output = ()>,
 ) {
     if raft.status().borrow().incarnation.is_none() {
-        let (entry, peers) = decide(&raft, &links, is_new).await;
-        match entry {
+        match decide(&raft, &links, is_new).await {
             Entry::Join => {
                 tracing::warn!(
                     id = raft.own().id,
                     "the data directory is empty but the cluster already exists; waiting to join \
                      it before voting"
                 );
-                // Only a first guess, which leaders of older releases cannot correct.
+                // Only a first guess, which the leader corrects.
                 raft.claim(now_ms + rand::random_range(1..=1000));
             }
-            _ => {
-                let versions = peers.iter().map(|peer| peer.max_cluster_version);
-                raft.found(versions.fold(MAX_CLUSTER_VERSION, u32::min));
-            }
+            _ => raft.found(),
         }
         let mut status = raft.status();
         if status.wait_for(|s| s.incarnation.is_some()).await.is_err() {
@@ -72,12 +68,7 @@ fn others(raft: &RaftHandle) -> Vec<String> {
         .collect()
 }
 
-/// Also returns the answers that the decision is based on.
-async fn decide(
-    raft: &RaftHandle,
-    links: &Links,
-    is_new: impl Future<Output = ()>,
-) -> (Entry, Vec<Description>) {
+async fn decide(raft: &RaftHandle, links: &Links, is_new: impl Future<Output = ()>) -> Entry {
     let (started, others) = (Instant::now(), others(raft));
     let mut is_new = pin!(is_new.fuse());
     let mut said: Option<Instant> = None;
@@ -98,7 +89,7 @@ async fn decide(
             patient || !is_new.is_terminated(),
         );
         if entry != Entry::Wait {
-            return (entry, heard);
+            return entry;
         }
         if !patient && said.is_none_or(|at| at.elapsed() >= SAY_EVERY) {
             said = Some(Instant::now());
@@ -124,7 +115,6 @@ async fn describe(links: &Links, address: &str) -> Result<Description, String> {
     match tokio::time::timeout(ASK_TIMEOUT, client.describe(request)).await {
         Ok(Ok(answer)) => Ok(Description {
             blank: answer.get_ref().blank,
-            max_cluster_version: reported(answer.get_ref().max_cluster_version),
         }),
         Ok(Err(status)) => Err(format!("{address}: {}", status.message())),
         Err(_) => Err(format!("{address}: timed out")),

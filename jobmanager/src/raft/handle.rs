@@ -183,10 +183,8 @@ impl RaftHandle {
     }
 
     /// The cluster does not exist yet: this member founds it together with those in the configuration.
-    pub(super) fn found(&self, max_cluster_version: u32) {
-        let _ = self.input.try_send(Input::Found {
-            max_cluster_version,
-        });
+    pub(super) fn found(&self) {
+        let _ = self.input.try_send(Input::Found);
     }
 
     /// The cluster exists: this data folder waits to be let in. Until it has a state, a later

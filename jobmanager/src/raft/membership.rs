@@ -239,8 +239,6 @@ fn voters(members: &Members) -> BTreeSet<u64> {
 pub struct Description {
     /// Nothing was ever decided there.
     pub blank: bool,
-    /// Newest cluster version that the peer supports.
-    pub max_cluster_version: u32,
 }
 
 /// How a member without data comes in.
@@ -423,10 +421,7 @@ mod tests {
 
     #[test]
     fn a_member_without_data_founds_a_cluster_only_if_nobody_has_one() {
-        let [blank, data] = [true, false].map(|blank| Description {
-            blank,
-            max_cluster_version: 1,
-        });
+        let [blank, data] = [true, false].map(|blank| Description { blank });
         for (id, heard, patient, expected) in [
             (1, &[][..], true, Entry::Wait),
             (1, &[], false, Entry::Wait),

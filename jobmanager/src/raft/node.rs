@@ -66,7 +66,7 @@ pub(super) enum Input {
     /// A peer says that this member, or this data folder of it, does not belong to the cluster any more.
     Expelled { why: String },
     /// This member without data founds the cluster.
-    Found { max_cluster_version: u32 },
+    Found,
     /// This member without data waits to be let in.
     Claim { incarnation: u64 },
     /// The process ends.
@@ -157,7 +157,6 @@ impl RaftNode {
             status,
             view: Arc::clone(&handle.view),
             addresses: Arc::clone(&handle.addresses),
-            founded_with: None,
         };
         seat.publish();
         let failure = Arc::clone(&handle.failure);
@@ -221,7 +220,6 @@ struct Seat {
     status: watch::Sender<RaftStatus>,
     view: Arc<RwLock<MetaState>>,
     addresses: Arc<Addresses>,
-    founded_with: Option<u32>,
 }
 
 impl Seat {
@@ -250,10 +248,7 @@ impl Seat {
         let waits = |own: &Identity| own.incarnation > 0;
         while !self.log.has_state() && !self.log.identity().is_some_and(waits) {
             match self.inputs.recv().await {
-                Some(Input::Found {
-                    max_cluster_version,
-                }) => {
-                    self.founded_with = Some(max_cluster_version);
+                Some(Input::Found) => {
                     let first = MetaState::of_members(first_members(&self.who.configured));
                     let voters = first.members.keys().copied().collect();
                     self.log.found(identity(0), voters, first.encode())?;
@@ -302,7 +297,6 @@ impl Seat {
                 Arc::clone(&self.view),
             ),
             builds: Builds::from([(self.who.id, Build::own())]),
-            founded_with: self.founded_with,
             raise: None,
             who: self.who,
             incarnation,

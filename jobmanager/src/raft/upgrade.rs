@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use super::handle::takes_part;
 use super::membership::Seen;
 use crate::raft::meta::MetaState;
-use crate::raft::meta::version::{MAX_CLUSTER_VERSION, reported};
+use crate::raft::meta::version::{MAX_CLUSTER_VERSION, PREVIOUS_CLUSTER_VERSION, PREVIOUS_RELEASE};
 
 /// The versions that a job manager reports with every Raft message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Build {
-    /// Version of Weir; empty if not reported.
+    /// Version of Weir.
     pub version: String,
     /// Newest cluster version that it supports.
     pub max_cluster_version: u32,
@@ -31,64 +31,68 @@ pub type Builds = BTreeMap<u64, Build>;
 
 /// The version to raise the cluster to, if every voter and learner supports a newer one.
 ///
-/// An inactive member blocks the change, because it may come back with an older binary. The
-/// exception is a new cluster that starts with a quorum only, which would otherwise accept no job:
-/// `founded_with` is set if this process founded the cluster, to the version that all job managers
-/// present at the time support.
-pub fn next_version(
-    state: &MetaState,
-    builds: &Builds,
-    seen: &Seen,
-    founded_with: Option<u32>,
-) -> Option<u32> {
-    let assumed = founded_with.filter(|_| state.jobs().next().is_none());
+/// During a rolling upgrade, an inactive member blocks the change, because it may come back with the previous release. A new
+/// cluster and one of an older release cannot serve at their version, so they do not wait for it.
+pub fn next_version(state: &MetaState, builds: &Builds, seen: &Seen) -> Option<u32> {
     let mut common = MAX_CLUSTER_VERSION;
     for member in state.members.values().filter(|member| takes_part(member)) {
-        let supported = match builds.get(&member.id) {
-            Some(build) if seen.active.contains(&member.id) => build.max_cluster_version,
-            Some(_) => return None,
-            None => assumed?,
-        };
-        common = common.min(supported);
+        let build = builds.get(&member.id);
+        match build.filter(|_| seen.active.contains(&member.id)) {
+            Some(build) => common = common.min(build.max_cluster_version),
+            None if can_serve(state) => return None,
+            None => {}
+        }
     }
     (common > state.cluster_version()).then_some(common)
 }
 
-/// A job manager does not support the cluster version.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "job manager {id} supports cluster versions up to {supported}, but the cluster is at version \
-     {current}; upgrade it to the release that the other job managers run"
-)]
-pub struct TooOld {
-    id: u64,
-    supported: u32,
-    current: u32,
+/// Whether a leader may write every command that the previous release has.
+pub fn can_serve(state: &MetaState) -> bool {
+    state.cluster_version() >= PREVIOUS_CLUSTER_VERSION
 }
 
-/// Refuses a job manager that could not apply the log.
+/// A job manager cannot take part.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum TooOld {
+    /// It cannot apply the log.
+    #[error(
+        "job manager {id} does not support cluster version {current}; upgrade it to the release \
+         that the other job managers run"
+    )]
+    ForLog { id: u64, current: u32 },
+    /// The log is still one of its release, so it may go on with its peers.
+    #[error(
+        "job manager {id} runs a release before {PREVIOUS_RELEASE}, which cannot run beside \
+         {version}; stop all job managers and task managers, then start them with the new release",
+        version = weir_proto::WEIR_VERSION
+    )]
+    ForRelease { id: u64 },
+}
+
+/// Refuses a job manager that could not apply the log, now or once this process leads.
 pub fn admit(state: &MetaState, id: u64, max_cluster_version: u32) -> Result<(), TooOld> {
-    let (supported, current) = (reported(max_cluster_version), state.cluster_version());
-    if supported >= current {
-        return Ok(());
+    let current = state.cluster_version();
+    if max_cluster_version >= current.max(PREVIOUS_CLUSTER_VERSION) {
+        Ok(())
+    } else if can_serve(state) {
+        Err(TooOld::ForLog { id, current })
+    } else {
+        Err(TooOld::ForRelease { id })
     }
-    Err(TooOld {
-        id,
-        supported,
-        current,
-    })
 }
 
 #[cfg(test)]
 mod tests {
     use weir_proto::v1;
     use weir_proto::v1::JobManagerRole::{self, Absent, Learner, Removed, Voter};
-    use weir_proto::v1::meta_command::Command;
 
     use super::*;
     use crate::raft::meta::command;
 
-    fn cluster(roles: &[JobManagerRole]) -> MetaState {
+    const OLD: u32 = PREVIOUS_CLUSTER_VERSION;
+    const NEW: u32 = MAX_CLUSTER_VERSION;
+
+    fn cluster(version: u32, roles: &[JobManagerRole]) -> MetaState {
         let member = |(id, role): (u64, &JobManagerRole)| {
             let member = v1::JobManagerMember {
                 id,
@@ -97,16 +101,13 @@ mod tests {
             };
             (id, member)
         };
-        MetaState::of_members((1..).zip(roles).map(member).collect())
+        let mut state = MetaState::of_members((1..).zip(roles).map(member).collect());
+        state.apply(&command::raise_version(version)).unwrap();
+        state
     }
 
     /// Members 1, 2, ... have reported `versions`.
-    fn next(
-        state: &MetaState,
-        versions: &[u32],
-        active: &[u64],
-        founded_with: Option<u32>,
-    ) -> Option<u32> {
+    fn next(state: &MetaState, versions: &[u32], active: &[u64]) -> Option<u32> {
         let build = |version: &u32| Build {
             version: String::new(),
             max_cluster_version: *version,
@@ -116,54 +117,67 @@ mod tests {
             active: active.iter().copied().collect(),
             ..Default::default()
         };
-        next_version(state, &builds, &seen, founded_with)
+        next_version(state, &builds, &seen)
     }
 
     #[test]
     fn the_version_rises_when_every_voter_and_learner_supports_it() {
         let all = [1, 2, 3];
         for third in [Voter, Learner] {
-            let state = cluster(&[Voter, Voter, third]);
-            assert_eq!(next(&state, &[2, 2, 1], &all, None), None);
-            assert_eq!(next(&state, &[2, 2], &all, None), None);
-            assert_eq!(next(&state, &[2, 2, 2], &all, None), Some(2));
-            assert_eq!(next(&state, &[2, 9, 9], &all, None), Some(2));
+            let state = cluster(OLD, &[Voter, Voter, third]);
+            assert_eq!(next(&state, &[NEW, NEW, OLD], &all), None);
+            assert_eq!(next(&state, &[NEW, NEW], &all), None);
+            assert_eq!(next(&state, &[NEW, NEW, NEW], &all), Some(NEW));
+            assert_eq!(next(&state, &[NEW, 99, 99], &all), Some(NEW));
         }
     }
 
     #[test]
     fn an_inactive_member_blocks_the_change_and_a_former_one_does_not() {
-        let state = cluster(&[Voter, Voter, Voter]);
-        assert_eq!(next(&state, &[2, 2, 2], &[1, 2], None), None);
+        let state = cluster(OLD, &[Voter, Voter, Voter]);
+        assert_eq!(next(&state, &[NEW, NEW, NEW], &[1, 2]), None);
         for third in [Absent, Removed] {
-            let state = cluster(&[Voter, Voter, third]);
-            assert_eq!(next(&state, &[2, 2, 1], &[1, 2], None), Some(2));
+            let state = cluster(OLD, &[Voter, Voter, third]);
+            assert_eq!(next(&state, &[NEW, NEW, OLD], &[1, 2]), Some(NEW));
         }
     }
 
     #[test]
-    fn a_new_cluster_does_not_wait_for_a_member_that_never_started() {
-        let mut state = cluster(&[Voter, Voter, Voter]);
-        assert_eq!(next(&state, &[2, 2], &[1, 2], Some(2)), Some(2));
-        assert_eq!(next(&state, &[2, 2], &[1, 2], Some(1)), None);
-        assert_eq!(next(&state, &[2, 2, 1], &[1, 2], Some(2)), None);
-        let submit = v1::SubmitJobsCommand {
-            jobs: vec![v1::NewJob::default()],
-            ..Default::default()
-        };
-        let entry = command::at(0, Command::SubmitJobs(submit));
-        state.apply(&entry).unwrap();
-        assert_eq!(next(&state, &[2, 2], &[1, 2], Some(2)), None);
+    fn a_new_or_older_cluster_does_not_wait_for_an_inactive_member() {
+        for version in 1..OLD {
+            let state = cluster(version, &[Voter, Voter, Voter]);
+            assert!(!can_serve(&state));
+            assert_eq!(next(&state, &[NEW, NEW], &[1, 2]), Some(NEW));
+            assert_eq!(next(&state, &[NEW, OLD], &[1, 2]), Some(OLD));
+        }
     }
 
     #[test]
-    fn older_job_managers_are_refused_after_the_change() {
-        let mut state = cluster(&[Voter]);
-        assert_eq!(admit(&state, 4, 0), Ok(()));
-        state.apply(&command::raise_version(2)).unwrap();
-        assert_eq!(next(&state, &[2], &[1], None), None);
-        assert_eq!(admit(&state, 4, 2), Ok(()));
-        let error = admit(&state, 4, 0).unwrap_err().to_string();
-        assert!(error.contains("4 supports cluster versions up to 1"));
+    fn only_the_previous_release_takes_part_and_only_until_the_change() {
+        for (current, supported, expected) in [
+            (1, 0, Err(TooOld::ForRelease { id: 4 })),
+            (OLD - 1, OLD - 1, Err(TooOld::ForRelease { id: 4 })),
+            (OLD - 1, OLD, Ok(())),
+            (
+                OLD,
+                OLD - 1,
+                Err(TooOld::ForLog {
+                    id: 4,
+                    current: OLD,
+                }),
+            ),
+            (OLD, OLD, Ok(())),
+            (
+                NEW,
+                OLD,
+                Err(TooOld::ForLog {
+                    id: 4,
+                    current: NEW,
+                }),
+            ),
+            (NEW, NEW, Ok(())),
+        ] {
+            assert_eq!(admit(&cluster(current, &[Voter]), 4, supported), expected);
+        }
     }
 }

@@ -36,6 +36,8 @@ pub struct Seen {
     pub kept_vertices: Vec<Vec<u32>>,
     /// Restored checkpoint of each deployment, 0 if it started empty.
     pub restored: Vec<u64>,
+    /// Format of each deployed graph.
+    pub graph_formats: Vec<u32>,
     /// Fence of the last deployment.
     pub fence: v1::Fence,
     /// It says that it wants to leave.
@@ -53,6 +55,7 @@ pub struct FakeTaskManager {
 
 #[derive(Clone)]
 struct Node {
+    max_job_graph_version: u32,
     id: String,
     address: String,
     job_managers: Vec<String>,
@@ -64,9 +67,15 @@ struct Node {
 impl FakeTaskManager {
     /// Serves, registers and reports until it is dropped.
     pub async fn start(id: &str, job_managers: &[String]) -> Self {
+        Self::of_release(id, job_managers, weir_proto::JOB_GRAPH_VERSION).await
+    }
+
+    /// One whose release runs graphs up to this format.
+    pub async fn of_release(id: &str, job_managers: &[String], max_job_graph_version: u32) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let node = Node {
+            max_job_graph_version,
             id: id.to_owned(),
             address: address.clone(),
             job_managers: job_managers.to_vec(),
@@ -147,7 +156,7 @@ impl Node {
                     slots: 2,
                     running: self.running(),
                     draining: self.seen.lock().draining,
-                    // Reports no versions, like the first release.
+                    max_job_graph_version: self.max_job_graph_version,
                     ..Default::default()
                 };
                 let mut client = client(address);
@@ -276,6 +285,8 @@ impl TaskManagerControl for Node {
                 .and_then(|restore| restore.manifest)
                 .map_or(0, |manifest| manifest.checkpoint_id);
             seen.restored.push(restored);
+            seen.graph_formats
+                .extend(request.graph.map(|graph| graph.format_version));
             seen.fence = fence.clone();
             let subtasks = request
                 .subtasks
@@ -343,7 +354,11 @@ impl TaskManagerControl for Node {
             true => seen.committed.push(request.checkpoint_id),
             false => seen.given_up.push(request.checkpoint_id),
         }
-        Ok(Response::new(v1::NotifyCheckpointResponse::default()))
+        let fence = request.fence.unwrap();
+        let subtasks = seen.running.get(&(fence.job_id, fence.attempt));
+        Ok(Response::new(v1::NotifyCheckpointResponse {
+            committed_subtasks: subtasks.map(|subtasks| subtasks.len() as u32),
+        }))
     }
 
     async fn cancel(

@@ -66,7 +66,6 @@ pub(crate) async fn approve(
     options: v1::Backfill,
     no_start: bool,
 ) -> Result<Approved> {
-    context.cluster.require_version_3()?;
     let state = record.state();
     if no_start && !(state.job_active && state.desired_state() == v1::DesiredState::Running) {
         return Err(invalid("starts the application, so it cannot stay stopped"));

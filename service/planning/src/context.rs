@@ -97,12 +97,6 @@ pub trait Cluster: Sync {
 
     fn applications(&self) -> Vec<Arc<v1::ApplicationRecord>>;
 
-    /// Fails until a rolling upgrade has enabled backfills and the limits of authors.
-    fn require_version_3(&self) -> Result<()>;
-
-    /// False until a rolling upgrade has enabled ledgers.
-    fn keeps_ledgers(&self) -> bool;
-
     /// Fails if the job lacks memory, and no task manager that can be started would change that.
     fn check_memory(&self, spec: &v1::ApplicationSpec, graph: &v1::JobGraph) -> Result<()>;
 

@@ -22,8 +22,8 @@ pub struct Restored<'a> {
 pub struct Launch {
     /// The most that is known of the sinks once it has run.
     pub contents: v1::SinkContents,
-    /// `None` during a rolling upgrade.
-    pub ledger: Option<v1::Ledger>,
+    /// The application's ledger once the job has a checkpoint.
+    pub ledger: v1::Ledger,
 }
 
 /// Adapts the graph of a version to its state. `restored` is `None` without state, and for a savepoint of Flink.
@@ -64,16 +64,8 @@ pub async fn prepare(
         state: state.as_ref().and_then(State::manifest),
         is_latest: state.as_ref().is_some_and(|state| state.is_latest),
     };
-    let contents = match context.cluster.require_version_3() {
-        Ok(()) => contents_after_edit(start.graph, start.state, context.connectors).min(most),
-        Err(_) => v1::SinkContents::Unknown,
-    };
-    let ledger = context
-        .cluster
-        .keeps_ledgers()
-        .then(|| history.after_start(start, version));
     Ok(Launch {
-        contents,
-        ledger: ledger.transpose()?,
+        contents: contents_after_edit(start.graph, start.state, context.connectors).min(most),
+        ledger: history.after_start(start, version)?,
     })
 }

@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use tokio::time::{Instant, sleep, timeout};
-use tonic::Code;
 use weir_proto::transport::Channel;
 use weir_proto::v1;
 use weir_proto::v1::presence_client::PresenceClient;
@@ -113,8 +112,6 @@ async fn announce(node: &Node, mut client: PresenceClient<Channel>) -> Answer {
             leader if leader.is_empty() => Answer::Contact,
             leader => Answer::LedBy(leader),
         },
-        // An older release.
-        Ok(Err(status)) if status.code() == Code::Unimplemented => Answer::Contact,
         Ok(Err(_)) | Err(_) => Answer::None,
     }
 }

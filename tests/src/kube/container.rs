@@ -11,12 +11,12 @@ use serde_json::Value;
 
 use super::Api;
 use crate::ports::free_port;
-use crate::process::{Process, binary_of, weir, weir_at};
+use crate::process::{Process, weir};
 
 /// The chart's paths, which are moved below a container's own directory.
 const MOVED_PATHS: [&str; 2] = ["/etc/weir/", "/var/lib/weir"];
 
-/// The first container of a pod. The image `released:COMMIT` runs the binary of that release.
+/// The first container of a pod.
 pub struct Container {
     pub command: Command,
     /// HOST:PORT of the probes.
@@ -29,12 +29,8 @@ impl Container {
     pub fn prepare(api: &Api, pod: &Value, root: &Path) -> anyhow::Result<Self> {
         std::fs::create_dir_all(root)?;
         let spec = &pod["spec"]["containers"][0];
-        let command = match text(&spec["image"]).strip_prefix("released:") {
-            Some(commit) => weir_at(&binary_of(commit)?),
-            None => weir(),
-        };
         let mut container = Self {
-            command,
+            command: weir(),
             probe_address: format!("127.0.0.1:{}", free_port()),
             root: root.to_owned(),
         };

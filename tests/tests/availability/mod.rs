@@ -16,5 +16,4 @@ mod partitions;
 mod planned_stops;
 mod regions;
 mod rescale;
-mod upgrade;
 mod zombie;

@@ -26,7 +26,6 @@ use crate::process::Interrupts;
 use jars::Jars;
 pub use jars::{check_jar, locate};
 use remote::Remote;
-pub use remote::is_supported;
 
 /// It does nothing until the planner needs it.
 #[derive(Debug)]

@@ -6,8 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::Context;
 use weir_common::problem::Problem;
-use weir_jobmanager::meta::version::CLUSTER_VERSION_3;
-use weir_proto::v1::{self, java_answer::Result as Answer};
+use weir_proto::v1;
 use weir_session::Cluster;
 
 use super::lock;
@@ -21,11 +20,6 @@ pub struct Remote {
     cluster: Cluster,
     /// By hash. Unlike an `Instant`, the time advances while a laptop sleeps.
     uploaded: Mutex<HashMap<String, SystemTime>>,
-}
-
-/// Whether the cluster runs Java code in native jobs.
-pub async fn is_supported(cluster: &Cluster) -> anyhow::Result<bool> {
-    Ok(cluster.describe().await?.cluster_version >= CLUSTER_VERSION_3)
 }
 
 impl Remote {
@@ -55,14 +49,6 @@ impl Remote {
         files: &Files,
         profile: String,
     ) -> anyhow::Result<v1::JavaAnswer> {
-        if !is_supported(&self.cluster).await? {
-            let reason =
-                format!("Java code in a native job requires cluster version {CLUSTER_VERSION_3}");
-            return Ok(v1::JavaAnswer {
-                result: Some(Answer::NeedsFlink(reason)),
-                ..Default::default()
-            });
-        }
         if let Some(environment) = &question.environment {
             self.upload(files, &environment.jars).await?;
         }

@@ -43,13 +43,8 @@ pub fn lines(answer: &v1::GetJobResponse) -> Vec<String> {
         waiting if waiting.starts_with("waiting ") => lines.push(waiting.to_owned()),
         shortage => lines.push(format!("waiting for slots: {shortage}")),
     }
-    match &answer.failure {
-        Some(failure) => lines.extend(last_failure(answer, failure)),
-        // An older leader only reports the text.
-        None if answer.waiting.is_empty() && !job.error.is_empty() => {
-            lines.push(format!("last failure: {}", job.error));
-        }
-        None => {}
+    if let Some(failure) = &answer.failure {
+        lines.extend(last_failure(answer, failure));
     }
     lines.extend(answer.bottleneck.iter().map(bottleneck));
     lines.extend(answer.watermarks.iter().flat_map(watermark));
@@ -60,12 +55,10 @@ pub fn lines(answer: &v1::GetJobResponse) -> Vec<String> {
     lines
 }
 
-/// A time and its age. An older leader does not report its clock.
+/// A time and its age.
 fn moment(answer: &v1::GetJobResponse, ms: i64) -> String {
-    match u64::try_from(answer.now_ms.saturating_sub(ms)) {
-        Ok(age_ms) => format!("{} ({} ago)", time(ms), duration(age_ms)),
-        Err(_) => time(ms),
-    }
+    let age_ms = u64::try_from(answer.now_ms.saturating_sub(ms)).unwrap_or(0);
+    format!("{} ({} ago)", time(ms), duration(age_ms))
 }
 
 fn subtask(id: Option<v1::SubtaskId>) -> String {

@@ -3,7 +3,7 @@
 use std::sync::{Arc, OnceLock};
 
 use axum::Router;
-use axum::extract::{RawQuery, State};
+use axum::extract::State;
 use axum::http::StatusCode;
 use axum::routing::get;
 
@@ -22,17 +22,9 @@ impl Readiness {
 
 pub(super) fn routes(readiness: Readiness) -> Router {
     Router::new()
-        .route("/healthz", get(health))
+        .route("/healthz", get(async || "ok\n"))
         .route("/readyz", get(ready))
         .with_state(readiness)
-}
-
-/// The Helm chart probes `/healthz?ready`, which an older image answers too.
-async fn health(readiness: State<Readiness>, RawQuery(query): RawQuery) -> (StatusCode, String) {
-    match query.as_deref() {
-        Some("ready") => ready(readiness).await,
-        _ => (StatusCode::OK, "ok\n".to_owned()),
-    }
 }
 
 async fn ready(State(readiness): State<Readiness>) -> (StatusCode, String) {

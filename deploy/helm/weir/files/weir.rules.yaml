@@ -12,13 +12,10 @@ groups:
           summary: The Weir cluster has no leader
           description: Running jobs continue, but checkpoints and restarts are blocked. Check that a majority of the job managers are running and can reach each other.
       - alert: WeirJobFailed
-        # The second condition covers a leader of an earlier release, which does not export the failure.
-        expr: >
-          time() - max by (job_name, operator, task_manager) (weir_job_failure_timestamp_seconds) < 600
-          or on () max(weir_jobs{state="FAILED"}) > max(weir_jobs{state="FAILED"} offset 10m)
+        expr: time() - max by (job_name, operator, task_manager) (weir_job_failure_timestamp_seconds) < 600
         labels: {severity: critical}
         annotations:
-          summary: "A job has failed{{ with $labels.job_name }}: {{ . }}{{ end }}"
+          summary: "A job has failed: {{ $labels.job_name }}"
           description: "The job will not be restarted. Find it with `weir job list`, and the cause with `weir job status JOB`."
       - alert: WeirJobRestarts
         expr: increase(weir_job_restarts_total[15m]) > 3

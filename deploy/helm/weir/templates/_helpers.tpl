@@ -132,7 +132,7 @@ server_name: {{ . | quote }}
 - {name: WEIR_ALLOW_ANONYMOUS, value: "true"}
 {{- end }}
 {{- if .Values.s3.existingSecret }}
-{{- /* The files follow the secret. An earlier image reads only the two keys. */}}
+{{- /* The files follow the secret. */}}
 - name: WEIR_S3_CREDENTIALS_DIR
   value: /etc/weir/s3
 - name: WEIR_S3__ACCESS_KEY_ID
@@ -185,7 +185,7 @@ server_name: {{ . | quote }}
 {{- end }}
 {{- end -}}
 
-{{/* Probes of both roles. "/healthz?ready" is "/readyz", but an image that predates readiness checks also answers it. */}}
+{{/* Probes of both roles. */}}
 {{- define "weir.probes" -}}
 startupProbe:
   httpGet: {path: /healthz, port: metrics}
@@ -197,7 +197,7 @@ livenessProbe:
   timeoutSeconds: 5
   failureThreshold: 6
 readinessProbe:
-  httpGet: {path: "/healthz?ready", port: metrics}
+  httpGet: {path: /readyz, port: metrics}
   periodSeconds: 5
   timeoutSeconds: 3
 {{- end -}}

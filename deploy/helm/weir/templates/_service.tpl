@@ -1,6 +1,6 @@
 {{/*
-Helpers for applications, the provisioner and access control. Their values are missing after
-`helm upgrade --reuse-values` from an earlier chart, which the form (.Values.section).key tolerates.
+Helpers for applications, the provisioner and access control. Helm drops a section that a values file
+leaves empty, which the form (.Values.section).key tolerates.
 */}}
 
 {{- define "weir.provisionerAccount" -}}
@@ -11,7 +11,7 @@ Helpers for applications, the provisioner and access control. Their values are m
 {{- default (printf "%s-operator" (include "weir.fullname" .)) .Values.operator.serviceAccount.name -}}
 {{- end -}}
 
-{{/* Sections of the configuration file. Unused ones are left out, because an earlier image rejects them. */}}
+{{/* Sections of the configuration file. Unused ones are left out. */}}
 {{- define "weir.serviceConfig" -}}
 {{- if or (.Values.applications).storage (.Values.applications).recover }}
 applications:

@@ -51,7 +51,7 @@ spec:
     - name: taskmanager
       image: {{ include "weir.taskmanagerImage" . | quote }}
       imagePullPolicy: {{ .Values.image.pullPolicy }}
-      args: [taskmanager]
+      args: [cluster, taskmanager]
       {{- if $isProvisioned }}
       # The provisioner reports the last line when a pod fails.
       terminationMessagePolicy: FallbackToLogsOnError

@@ -53,7 +53,7 @@ spec:
         - name: jobmanager
           image: {{ include "weir.image" . | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
-          args: [jobmanager]
+          args: [cluster, jobmanager]
           env:
             {{- include "weir.env" . | nindent 12 }}
             # Canonical exports download state there. It must not fill the volume of the Raft log.

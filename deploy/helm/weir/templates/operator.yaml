@@ -61,6 +61,7 @@ spec:
           image: {{ include "weir.image" . | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           args:
+            - cluster
             - operator
             - --lease={{ $name }}
             - --namespace={{ default (list .Release.Namespace) $values.watchNamespaces | join "," }}

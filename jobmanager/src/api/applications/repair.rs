@@ -7,7 +7,6 @@ use std::time::Duration;
 use tonic::Status;
 use weir_application::reconcile::{Command, RecordExt as _, Refusal, VersionExt as _};
 use weir_connectors_api::location::topic_name;
-use weir_planning::context::Cluster as _;
 use weir_planning::storage::load_plan;
 use weir_proto::v1;
 use weir_proto::v1::repair::{Kind as Repair, ResetEventTime};
@@ -16,7 +15,6 @@ use super::{Call, refused};
 use crate::application::origin_sha256;
 use crate::cluster::provisioning;
 use crate::job::programs::{Planner, check_connections};
-use crate::raft::meta::version::CLUSTER_VERSION_3;
 use crate::storage::files::StorageError;
 
 const TOPIC_ID_TIMEOUT: Duration = Duration::from_secs(20);
@@ -106,7 +104,7 @@ async fn topic_id(
     position: &v1::RecordPosition,
 ) -> Option<String> {
     let (topic, _) = position.split.rsplit_once(':')?;
-    if !source.connector.ends_with("kafka") || !call.leader.applications.keeps_ledgers() {
+    if !source.connector.ends_with("kafka") {
         return None;
     }
     let record = call.find().ok()?;
@@ -134,8 +132,6 @@ async fn topic_id(
 /// The plan that a repair applies to.
 async fn native_plan(call: &Call, action: &str) -> Result<v1::JobGraph, Status> {
     let (record, name) = (call.find()?, &call.name);
-    let supported = call.leader.term.view().require_version(CLUSTER_VERSION_3);
-    supported.map_err(|error| Status::failed_precondition(error.to_string()))?;
     let version = record
         .target_version()
         .filter(|version| version.is_planned());

@@ -22,7 +22,6 @@ use crate::application;
 use crate::job::profile::Profile;
 use crate::leadership::Layers;
 use crate::raft::meta::references::Reference;
-use crate::raft::meta::version::CLUSTER_VERSION_3;
 use crate::storage::backup::borrowers;
 
 /// Bounds the records that deleted applications leave behind.
@@ -194,16 +193,10 @@ async fn describe(
 ) -> v1::StandaloneSnapshot {
     let (exports, mut snapshot) = (&leader.applications.exports(), snapshot.clone());
     exports.add_progress(&mut snapshot);
-    let can_convert = leader
-        .term
-        .view()
-        .require_version(CLUSTER_VERSION_3)
-        .is_ok();
     v1::StandaloneSnapshot {
-        has_flink_state: can_convert
-            && exports
-                .has_flink_state(&leader.env.s3, record, &snapshot)
-                .await,
+        has_flink_state: exports
+            .has_flink_state(&leader.env.s3, record, &snapshot)
+            .await,
         snapshot: Some(snapshot),
         application: record.application_name().to_owned(),
         application_created_ms: record.state().created_ms,

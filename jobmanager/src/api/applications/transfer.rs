@@ -15,7 +15,6 @@ use super::snapshots::{check_room, record_name, send};
 use super::{Call, check_snapshot_name, refused};
 use crate::application::canonical::Content;
 use crate::job::profile::Profile;
-use crate::raft::meta::version::CLUSTER_VERSION_3;
 use crate::storage::files::StorageError;
 
 const PROBE_TIMEOUT: Duration = Duration::from_secs(15);
@@ -25,11 +24,10 @@ pub async fn export(
     request: v1::ExportSnapshotRequest,
 ) -> Result<v1::ExportSnapshotResponse, Status> {
     let record = record_name(call, &request.snapshot, request.standalone)?;
-    if request.canonical {
-        require_version_3(call)?;
-        if let Some(manifest) = sql_manifest(call, &record, &request.snapshot).await? {
-            return positions(&manifest, call.leader.env.connectors);
-        }
+    if request.canonical
+        && let Some(manifest) = sql_manifest(call, &record, &request.snapshot).await?
+    {
+        return positions(&manifest, call.leader.env.connectors);
     }
     let command = Command::ExportSnapshot {
         name: request.snapshot,
@@ -145,7 +143,6 @@ pub async fn import(
     request: v1::ImportSnapshotRequest,
 ) -> Result<v1::ImportSnapshotResponse, Status> {
     check_snapshot_name(&request.snapshot)?;
-    require_version_3(call)?;
     let holder = call.leader.term.view().holder_of(&request.snapshot);
     let profile = Profile::named(&call.leader.storage, &request.profile)?;
     call.caller.check_profile(&profile.name)?;
@@ -211,9 +208,4 @@ async fn probe<T>(url: &str, access: impl Future<Output = T>) -> Result<T, Statu
 
 fn invalid(field: &str, cause: &dyn std::fmt::Display) -> Status {
     refused(Refusal::Invalid(format!("{field}: {cause}")))
-}
-
-fn require_version_3(call: &Call) -> Result<(), Status> {
-    let supported = call.leader.term.view().require_version(CLUSTER_VERSION_3);
-    supported.map_err(|error| Status::failed_precondition(error.to_string()))
 }

@@ -6,7 +6,7 @@ use tonic::Status;
 use weir_proto::v1::{self, operator::Kind};
 use weir_session::SampleBuilder;
 
-use super::{Probed, probe, reason};
+use super::{Probed, probe};
 use crate::leadership::Layers;
 use crate::raft::meta::view::state_name;
 
@@ -81,7 +81,7 @@ async fn gather(
             Ok(response) => builder.add(response)?,
             Err(status) => warnings.push(format!(
                 "cannot sample task manager {address}: {}",
-                reason(&status)
+                status.message()
             )),
         }
     }

@@ -13,7 +13,6 @@ use crate::checkpoint::coordinator::Settings;
 use crate::job::JobHandle;
 use crate::job::action::Stop;
 use crate::leadership::Layers;
-use crate::raft::meta::version::CLUSTER_VERSION_3;
 use crate::raft::meta::view::{has_ended, state_name};
 
 const MAX_TRIGGER_ID_CHARS: usize = 128;
@@ -40,7 +39,6 @@ pub async fn trigger(
     if has_ended(job.state()) {
         return Err(ended(&job));
     }
-    check_drain(leader, request.drain)?;
     let folder = match operation.kind() {
         Kind::Checkpoint => check_periodic(&job).map(|()| String::new())?,
         _ => savepoint_folder(leader, &job, &request.savepoint_directory).await?,
@@ -97,7 +95,6 @@ pub async fn stop(
         if has_ended(job.state()) {
             return Err(ended(job));
         }
-        check_drain(leader, request.drain)?;
         let base = savepoint_folder(leader, job, &request.savepoint_directory).await?;
         let handle = running(leader, job)?;
         let stop = Stop {
@@ -122,15 +119,6 @@ pub async fn stop(
         }
     }
     Err(refusal)
-}
-
-/// A stop that the log refuses would restart the job.
-fn check_drain(leader: &Layers, drain: bool) -> Result<(), Status> {
-    if !drain {
-        return Ok(());
-    }
-    let supported = leader.term.view().require_version(CLUSTER_VERSION_3);
-    supported.map_err(|error| Status::failed_precondition(error.to_string()))
 }
 
 fn new_operation(request: &v1::TriggerJobOperationRequest) -> Result<v1::JobOperation, Status> {

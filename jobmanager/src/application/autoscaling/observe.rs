@@ -49,7 +49,7 @@ fn attempt_readings(attempt: &v1::RunningAttempt) -> Readings {
     let read = |activity: &v1::SubtaskActivity| {
         let id = SubtaskId::from(activity.subtask?);
         let reading = Reading {
-            counters: counters(metrics.get(&id)?, activity)?,
+            counters: counters(metrics.get(&id)?, activity),
             external_wait: activity.external_wait,
             external_wait_operator: activity.external_wait_operator.clone(),
         };
@@ -58,10 +58,9 @@ fn attempt_readings(attempt: &v1::RunningAttempt) -> Readings {
     attempt.activity.iter().filter_map(read).collect()
 }
 
-/// `None` for a task manager of an earlier release, which does not report external waits.
-fn counters(metrics: &v1::SubtaskMetrics, activity: &v1::SubtaskActivity) -> Option<Counters> {
-    let external_wait_ms = activity.external_wait_total_ms?;
-    Some(Counters {
+fn counters(metrics: &v1::SubtaskMetrics, activity: &v1::SubtaskActivity) -> Counters {
+    let external_wait_ms = activity.external_wait_total_ms();
+    Counters {
         records_in: metrics.records_in,
         records_out: metrics.records_out,
         busy_ms: metrics.busy_ms,
@@ -76,7 +75,7 @@ fn counters(metrics: &v1::SubtaskMetrics, activity: &v1::SubtaskActivity) -> Opt
             .contact
             .as_ref()
             .map(|contact| contact.outage.is_none()),
-    })
+    }
 }
 
 /// The parallelism that a rescale of the whole job changes. `None` if it would change nothing.
@@ -150,7 +149,7 @@ mod tests {
     use super::*;
     use weir_job::testing::two_vertices;
 
-    fn heartbeat(subtasks: &[(u32, u32)], external_wait_total_ms: Option<u64>) -> Readings {
+    fn heartbeat(subtasks: &[(u32, u32)]) -> Readings {
         let ids = || {
             subtasks
                 .iter()
@@ -169,7 +168,7 @@ mod tests {
             subtask,
             external_wait: 0.6,
             external_wait_operator: "operator 2".to_owned(),
-            external_wait_total_ms,
+            external_wait_total_ms: Some(600),
             ..Default::default()
         };
         attempt_readings(&v1::RunningAttempt {
@@ -180,9 +179,9 @@ mod tests {
     }
 
     #[test]
-    fn a_subtask_without_a_complete_report_has_no_counters() {
+    fn a_subtask_without_a_report_has_no_counters() {
         let graph = two_vertices(2);
-        let found = operators(&graph, &heartbeat(&[(1, 0), (1, 1), (2, 1)], Some(600)));
+        let found = operators(&graph, &heartbeat(&[(1, 0), (1, 1), (2, 1)]));
         let counters = Counters {
             external_wait_ms: 600,
             backpressured_ms: 300,
@@ -190,7 +189,6 @@ mod tests {
         };
         assert_eq!(found[1].subtasks, [None, Some(counters)]);
         assert_eq!(found[1].inputs, [0]);
-        assert!(heartbeat(&[(1, 0)], None).is_empty());
     }
 
     #[test]

@@ -25,7 +25,6 @@ use crate::cluster::members::Tenant;
 use crate::job::Jobs;
 use crate::job::planning::plan_in_background;
 use crate::job::profile::Profile;
-use crate::raft::meta::version::CLUSTER_VERSION_3;
 use crate::storage::files::copy_files;
 
 /// On whose behalf a script is planned.
@@ -105,11 +104,9 @@ impl<'a> Java<'a> {
         plan: impl FnOnce(Environment) -> weir_sql::Result<T> + Send + 'static,
     ) -> Result<T, PlanningError> {
         let (resolver, mut requests) = relay::channel();
-        // Until a rolling upgrade is complete, a script that needs Java is hosted.
-        let java = self.check_cluster_version().is_ok().then_some(resolver);
         let plan = move |environment: Environment| {
             plan(Environment {
-                java,
+                java: Some(resolver),
                 ..environment
             })
         };
@@ -260,7 +257,6 @@ impl<'a> Java<'a> {
 
     /// Fails unless the requester may run Java code in it.
     fn profile(&self) -> Result<Profile<'a>, Problem> {
-        self.check_cluster_version()?;
         let profile = match self.requester {
             Requester::Application { tenant, .. } => {
                 Profile::recorded(&self.jobs.storage, tenant.profile)?
@@ -281,16 +277,6 @@ impl<'a> Java<'a> {
             Requester::Caller { principal, .. } => Ok(Uploads::of(&self.jobs.storage, principal)?),
         }
     }
-
-    fn check_cluster_version(&self) -> Result<(), Problem> {
-        let supported = self.jobs.term.view().require_version(CLUSTER_VERSION_3);
-        supported.map_err(|error| {
-            Problem::new(
-                ErrorCode::FailedPrecondition,
-                format!("cannot use Java code in native SQL: {error}"),
-            )
-        })
-    }
 }
 
 #[async_trait]
@@ -309,7 +295,6 @@ impl SqlPlanner for Java<'_> {
 
 impl RecordingPlanner for Java<'_> {
     fn into_bundle(self: Box<Self>) -> (v1::JavaBundle, StoredFiles) {
-        let is_supported = self.check_cluster_version().is_ok();
         let Known {
             mut bundle, files, ..
         } = self.known.into_inner();
@@ -317,7 +302,7 @@ impl RecordingPlanner for Java<'_> {
         bundle.answers.retain(|_, answer| {
             !matches!(answer.result, Some(v1::java_answer::Result::Mistake(_)))
         });
-        if !is_supported || (bundle.jars.is_empty() && bundle.answers.is_empty()) {
+        if bundle.jars.is_empty() && bundle.answers.is_empty() {
             bundle = v1::JavaBundle::default();
         }
         (bundle, files)

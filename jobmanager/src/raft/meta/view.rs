@@ -8,7 +8,7 @@ use weir_application::reconcile::RecordExt as _;
 use weir_proto::v1;
 use weir_proto::v1::application_snapshot::Trigger;
 
-use super::version::{MAX_CLUSTER_VERSION, Unreadable, reported};
+use super::version::{FIRST_CLUSTER_VERSION, MAX_CLUSTER_VERSION, Unreadable};
 
 /// What a command gave.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -60,7 +60,7 @@ impl MetaState {
 
     /// Determines which commands may enter the log; see [`super::version`].
     pub fn cluster_version(&self) -> u32 {
-        reported(self.cluster_version)
+        self.cluster_version.max(FIRST_CLUSTER_VERSION)
     }
 
     /// Leaves the next checkpoint IDs of all active jobs unused.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 use weir_application::reconcile::{RecordExt as _, layout};
-use weir_common::backoff::Backoff;
+use weir_common::retry::Retry;
 use weir_proto::v1;
 
 use super::borrowers::Neighbors;
@@ -15,7 +15,6 @@ use super::content::{self, BackupExt as _};
 use super::journal::{Entry, Journal, Position};
 use super::{BackupError, tombstone};
 use crate::raft::meta::MetaState;
-use crate::raft::meta::version::CLUSTER_VERSION_3;
 use crate::storage::Storage;
 
 const TRIES: u32 = 10;
@@ -128,13 +127,10 @@ pub(super) fn signed(storage: &Storage, state: &MetaState) -> Result<v1::Backup,
     })
 }
 
-/// Waits for this leader's tenure. False during an upgrade, while an older leader could still take over and write no backups.
-pub async fn has_tenure(storage: &Storage) -> Result<bool, BackupError> {
-    if storage.term.view().cluster_version() < CLUSTER_VERSION_3 {
-        return Ok(false);
-    }
+/// Waits until this leader has entered the log's history.
+pub async fn wait_for_tenure(storage: &Storage) -> Result<(), BackupError> {
     if storage.term.wait_for_tenure().await {
-        Ok(true)
+        Ok(())
     } else {
         Err(BackupError::Contended)
     }
@@ -143,17 +139,7 @@ pub async fn has_tenure(storage: &Storage) -> Result<bool, BackupError> {
 /// On success, the backup has at least the state that the log had before the call. A directory without a backup is adopted,
 /// unless it was deleted.
 pub async fn secure(storage: &Storage, directory: &str, check: Check) -> Result<(), BackupError> {
-    if !has_tenure(storage).await? {
-        // This log predates backups, so any backup is another log's, unless the version has risen meanwhile.
-        match Journal::open(directory, &storage.env.s3)?
-            .newest(None)
-            .await?
-        {
-            _ if has_tenure(storage).await? => {}
-            Some(entry) => return Err(BackupError::Taken(entry.backup.describe_owner(""))),
-            None => return Ok(()),
-        }
-    }
+    wait_for_tenure(storage).await?;
     let known = storage.backups.directory(directory);
     let mut written = known.written.lock().await;
     let backup = {
@@ -364,16 +350,13 @@ pub async fn before_commit(
     job_id: &str,
     check: Check,
 ) -> Result<(), BackupError> {
-    let mut failures = 0;
-    loop {
-        match secure_job(storage, job_id, check).await {
-            Err(BackupError::Store(_) | BackupError::Contended) if failures < TRIES => {
-                failures += 1
-            }
-            result => return result,
-        }
-        tokio::time::sleep(Backoff::CALLS.delay_jittered(failures)).await;
-    }
+    let is_transient =
+        |error: &BackupError| matches!(error, BackupError::Store(_) | BackupError::Contended);
+    let secure = || secure_job(storage, job_id, check);
+    Retry::CALLS
+        .max_retries(TRIES)
+        .run(secure, is_transient)
+        .await
 }
 
 pub async fn before_checkpoint(

@@ -16,7 +16,7 @@ use weir_common::config::S3Config;
 use weir_proto::v1;
 use weir_snapshot::{Created, SnapshotError, Store};
 
-use crate::raft::meta::version::{CLUSTER_VERSION_4, MAX_CLUSTER_VERSION, Unreadable};
+use crate::raft::meta::version::{MAX_CLUSTER_VERSION, Unreadable};
 
 /// Some old files stay, because a listing is not atomic.
 const FILES_KEPT: usize = 3;
@@ -55,10 +55,8 @@ impl Position {
         self.entry.sequence.saturating_add(1)
     }
 
-    /// Earlier releases delete old files at once, but cannot succeed a writer of format 4.
     fn is_listed(&self) -> bool {
-        self.entry.backup.format_version >= CLUSTER_VERSION_4
-            && self.listed.elapsed() < LISTING_VALIDITY
+        self.listed.elapsed() < LISTING_VALIDITY
     }
 }
 
@@ -247,7 +245,7 @@ mod tests {
 
     fn entry(sequence: u64) -> Entry {
         let backup = v1::Backup {
-            format_version: CLUSTER_VERSION_4,
+            format_version: MAX_CLUSTER_VERSION,
             ..Default::default()
         };
         Entry { sequence, backup }
@@ -274,13 +272,10 @@ mod tests {
         let journal = Journal::open(dir.path().to_str().unwrap(), &S3Config::default()).unwrap();
         let old = write(&journal, 1..=5).await;
         assert!(journal.ends_at(&old).await.unwrap());
-        let mut new = write(&journal, 6..=30).await;
+        let new = write(&journal, 6..=30).await;
         assert!(!journal.ends_at(&old).await.unwrap());
         assert!(!journal.append_at(&old, &entry(6)).await.unwrap());
 
-        new.entry.backup.format_version -= 1;
-        assert!(!journal.ends_at(&new).await.unwrap());
-        new.entry = entry(30);
         journal.delete(&[30]).await;
         assert!(!journal.append_at(&new, &entry(31)).await.unwrap());
         assert_eq!(journal.sequences().await.unwrap(), [1, 3, 4, 5, 6, 28, 29]);

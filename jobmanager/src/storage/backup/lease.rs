@@ -13,7 +13,6 @@ use weir_snapshot::{SnapshotError, Store};
 use super::content::{self, BackupExt as _};
 use super::guard::{self, Check};
 use super::{BackupError, journal};
-use crate::raft::meta::version::CLUSTER_VERSION_3;
 use crate::storage::Storage;
 use crate::storage::files;
 
@@ -28,9 +27,6 @@ const FILE: &str = "lease";
 
 /// Enters this leader into the log's history.
 pub(super) async fn begin_tenure(storage: &Storage) {
-    while storage.term.view().cluster_version() < CLUSTER_VERSION_3 {
-        sleep(TICK).await;
-    }
     let (site, token) = (own_site(storage).await, rand::random());
     let mut begin = v1::BeginTenureCommand {
         token,

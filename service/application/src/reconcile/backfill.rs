@@ -356,7 +356,7 @@ impl<'a> Pass<'a> {
         match self.want_in_time(effect, replay.round_started_ms) {
             // Effects start only in a pass that writes nothing.
             Outcome::Ledger(next) => {
-                self.draft.state.next_ledger = next;
+                self.draft.state.next_ledger = Some(next);
                 Outcome::Done
             }
             other => other,

@@ -7,7 +7,7 @@ use weir_proto::v1;
 use super::world::{GRACE_MS, Pass};
 use super::{Effect, Outcome};
 
-/// Must precede the change of `job_id`. `next` is `None` during a rolling upgrade.
+/// Must precede the change of `job_id`.
 pub(super) fn stage(state: &mut v1::ApplicationState, next: Option<v1::Ledger>) {
     if next.is_some() && state.job_id.is_empty() {
         state.ledger = Some(v1::Ledger::default());

@@ -122,11 +122,11 @@ pub enum Outcome {
         graph: Arc<v1::JobGraph>,
         /// The most that is known of the sinks once the graph has run.
         contents: v1::SinkContents,
-        /// The application's ledger once it has a checkpoint. `None` during a rolling upgrade.
+        /// The application's ledger once it has a checkpoint. `None` for a replay.
         ledger: Option<v1::Ledger>,
     },
     /// Likewise for a replay.
-    Ledger(Option<v1::Ledger>),
+    Ledger(v1::Ledger),
     /// The SQL names of sinks.
     Uncommitted(Vec<String>),
     /// Repeating it will not help.

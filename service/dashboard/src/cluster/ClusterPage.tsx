@@ -17,7 +17,7 @@ export default function ClusterPage() {
   const memory = usePoll(["cluster memory"], (options) => api.monitor.getClusterMemory({}, options), {
     intervalMs: MEMORY_INTERVAL_MS,
   });
-  const identity = query.data && `ID ${query.data.clusterId} · cluster version ${query.data.clusterVersion || 1}`;
+  const identity = query.data && `ID ${query.data.clusterId} · cluster version ${query.data.clusterVersion}`;
   return (
     <Page title="Cluster" description={identity}>
       <QueryState query={query}>

@@ -48,10 +48,6 @@ impl From<Status> for CallError {
             Code::Unauthenticated | Code::PermissionDenied => {
                 Finding::unknown("AccessDenied", message)
             }
-            Code::Unimplemented => Finding::unknown(
-                "JobManagerUnavailable",
-                "the job manager does not support applications; upgrade it",
-            ),
             _ if problem.code == ErrorCode::Unavailable && LeaderChange::of(&status).is_none() => {
                 Finding::unknown("Unavailable", message)
             }

@@ -189,12 +189,19 @@ async fn a_rollback_removes_the_sink_that_the_edit_has_added() {
 #[tokio::test]
 async fn an_application_of_an_earlier_release_can_be_updated() {
     let mut world = World::new(0);
-    world.service.is_upgrading = true;
     world.deploy(&Design::new(&[("ab", &["log"])])).await;
     change(&mut world, to(&[("a", &["log"])]), false, false).await;
-    assert_eq!(world.record().state().ledger, None);
+    // Releases before 0.3.0 recorded none.
+    let state = world
+        .service
+        .record
+        .as_mut()
+        .unwrap()
+        .state
+        .as_mut()
+        .unwrap();
+    (state.ledger, state.next_ledger) = (None, None);
 
-    world.service.is_upgrading = false;
     assert_eq!(
         change(&mut world, to(&[("ac", &["log"])]), false, false)
             .await

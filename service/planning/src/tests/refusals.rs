@@ -287,15 +287,9 @@ async fn rules_of_the_cluster() {
             ErrorCode::FailedPrecondition,
             "nothing was changed\n  table 't': access denied",
         ),
-        (
-            |request| _ = backfill(request),
-            ErrorCode::FailedPrecondition,
-            "upgrade",
-        ),
     ];
     let service = Service {
         max_slots: Some(2),
-        is_upgrading: true,
         connection_error: "access denied".to_owned(),
         ..Service::running(COUNT).await
     };

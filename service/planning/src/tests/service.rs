@@ -42,7 +42,6 @@ pub struct Service {
     /// By their URLs.
     pub objects: BTreeMap<String, Bytes>,
     pub manifests: BTreeMap<String, v1::Manifest>,
-    pub is_upgrading: bool,
     pub max_slots: Option<u32>,
     /// Of every connection check.
     pub connection_error: String,
@@ -287,20 +286,6 @@ impl Cluster for Service {
 
     fn applications(&self) -> Vec<Arc<v1::ApplicationRecord>> {
         Vec::new()
-    }
-
-    fn require_version_3(&self) -> Result<()> {
-        if self.is_upgrading {
-            return Err(Error::failed(
-                ErrorCode::FailedPrecondition,
-                "the upgrade is not complete",
-            ));
-        }
-        Ok(())
-    }
-
-    fn keeps_ledgers(&self) -> bool {
-        !self.is_upgrading
     }
 
     fn check_memory(&self, spec: &v1::ApplicationSpec, _graph: &v1::JobGraph) -> Result<()> {

@@ -58,7 +58,7 @@ impl Launcher {
         }
         config.taskmanager.data_dir = directory.data();
         Command::new(weir_common::platform::own_executable())
-            .arg("taskmanager")
+            .args(["cluster", "taskmanager"])
             .env(CONFIG_VARIABLE, serde_json::to_string(&config)?)
             .env(DIRECTORY_VARIABLE, &directory.0)
             .env_remove("WEIR_TOKEN")

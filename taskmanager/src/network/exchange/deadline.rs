@@ -8,9 +8,9 @@ use weir_common::clock::Clock;
 /// The two fields of `BarrierData` that carry the deadline.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct WireDeadline {
-    /// By the sender's wall clock, for older releases. Up to 0, it has passed by every clock.
+    /// Present if there is a deadline. It is at most 0, and so has passed by every clock.
     pub from_ms: Option<i64>,
-    /// The remaining time. Absent if the deadline has passed or the sender is an older release.
+    /// The remaining time. Absent if the deadline has passed.
     pub in_ms: Option<u64>,
 }
 
@@ -20,26 +20,17 @@ impl WireDeadline {
         let Some(deadline_ms) = deadline_ms else {
             return Self::default();
         };
-        match deadline_ms.saturating_sub(clock.steady_ms()) {
-            ..=0 => Self {
-                from_ms: Some(deadline_ms.min(0)),
-                in_ms: None,
-            },
-            remaining_ms => Self {
-                from_ms: Some(clock.now_ms().saturating_add(remaining_ms)),
-                in_ms: Some(remaining_ms.unsigned_abs()),
-            },
+        let remaining_ms = deadline_ms.saturating_sub(clock.steady_ms());
+        Self {
+            from_ms: Some(deadline_ms.min(0)),
+            in_ms: (remaining_ms > 0).then_some(remaining_ms.unsigned_abs()),
         }
     }
 
     /// As a time of the monotonic clock.
     pub fn local(self, clock: &Clock) -> Option<i64> {
-        let now_ms = clock.steady_ms();
-        Some(match (self.from_ms?, self.in_ms) {
-            (_, Some(remaining_ms)) => now_ms.saturating_add_unsigned(remaining_ms),
-            (passed_ms @ ..=0, None) => passed_ms,
-            (wall_ms, None) => now_ms.saturating_add(wall_ms - clock.now_ms()),
-        })
+        let ahead = |remaining_ms| clock.steady_ms().saturating_add_unsigned(remaining_ms);
+        self.in_ms.map(ahead).or(self.from_ms)
     }
 }
 
@@ -56,15 +47,5 @@ mod tests {
         assert_eq!(carried(Some(900)), Some(0));
         assert_eq!(carried(Some(i64::MIN)), Some(i64::MIN));
         assert_eq!(carried(None), None);
-    }
-
-    #[test]
-    fn older_releases_exchange_wall_clock_times() {
-        let clock = Clock::manual(1000);
-        clock.step(9000);
-        let mut wire = WireDeadline::of(Some(1400), &clock);
-        assert_eq!(wire.from_ms, Some(10_400));
-        wire.in_ms = None;
-        assert_eq!(wire.local(&clock), Some(1400));
     }
 }

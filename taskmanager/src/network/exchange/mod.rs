@@ -23,5 +23,5 @@ pub struct Location {
 }
 
 /// A grant of no credits is a receipt: one opens the channel, and one follows each processed batch. Credits cannot tell that,
-/// because they are withheld while memory is short. Earlier releases ignore receipts and send none.
+/// because they are withheld while memory is short.
 const RECEIPT: u32 = 0;

@@ -77,7 +77,7 @@ impl RemoteSender {
         self.send(element, overdraft)
     }
 
-    /// Batches that the consumer has not begun to process; 0 if it sends no receipts.
+    /// Batches that the consumer has not begun to process; 0 until it has opened the channel.
     pub fn queued_batches(&self) -> usize {
         let processed = self.credits.receipts.load(Ordering::Acquire).checked_sub(1);
         processed.map_or(0, |processed| self.sent_batches.saturating_sub(processed))

@@ -65,22 +65,25 @@ pub fn json_output(_: &Path) -> Items {
     };
     let text = |value: Value, key: &str| value[key].as_str().unwrap().to_owned();
     for (end, arguments) in [
-        ("cancel", &[][..]),
-        ("stop", &["--savepoint", "savepoints"]),
+        ("job cancel", &[][..]),
+        ("job stop", &["--savepoint", "savepoints"]),
     ] {
-        let job = text(call("run", &["job.sql"]), "job_id");
+        let job = text(call("job run", &["job.sql"]), "job_id");
         wait_for_state_and_checkpoint(&site, &job);
-        call("status", &[&job]);
+        call("job status", &[&job]);
         call(end, &[&[job.as_str()], arguments].concat());
     }
     let job = site.submit(SCRIPT);
     wait_for_state_and_checkpoint(&site, &job);
-    let savepoint = text(call("savepoint", &[&job, "savepoints"]), "path");
-    call("list", &[]);
-    call("jobmanager list", &[]);
-    call("state ls", &[&savepoint]);
-    call("state show", &[&savepoint, "--operator", "GroupAggregate"]);
-    call("plan", &["job.sql", "--diff", &savepoint]);
+    let savepoint = text(call("job savepoint", &[&job, "savepoints"]), "path");
+    call("job list", &[]);
+    call("cluster jobmanager list", &[]);
+    call("job state ls", &[&savepoint]);
+    call(
+        "job state show",
+        &[&savepoint, "--operator", "GroupAggregate"],
+    );
+    call("job plan", &["job.sql", "--diff", &savepoint]);
     call("sql --result table", &["-e", "SELECT 1 AS n"]);
     call("sql --result changelog", &["-e", "SELECT 1 AS n"]);
     // Only there if a checkpoint happens to be in progress.
@@ -158,10 +161,10 @@ pub fn metric_series(_: &Path) -> Items {
     scrape(&site)
 }
 
-pub fn missing_metric_series(released: &Items, _: &Path) -> Items {
+pub fn missing_metric_series(listed: &Items, _: &Path) -> Items {
     let site = Site::with_cluster();
     wait_for_state_and_checkpoint(&site, &site.submit(SCRIPT));
-    let missing = || -> Items { released.difference(&scrape(&site)).cloned().collect() };
+    let missing = || -> Items { listed.difference(&scrape(&site)).cloned().collect() };
     let complete = eventually("all series", WAIT, || missing().is_empty().then_some(()));
     complete.map_or_else(|_| missing(), |()| Items::new())
 }

@@ -20,7 +20,6 @@ pub fn list(source: &Path) -> Items {
     let mut items = Items::new();
     for path in entries(&source.join("proto/weir/v1")) {
         let file = format!("weir/v1/{}", name(&path));
-        // An older binary does not know newer files.
         for bytes in runtime
             .block_on(reflect(&site.address, file))
             .unwrap_or_default()

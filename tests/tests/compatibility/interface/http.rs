@@ -10,7 +10,6 @@ use weir_tests::ports::free_port;
 use super::cluster::{SCRIPT, wait_for_state_and_checkpoint};
 use super::source::literals;
 use super::{Items, grpc};
-use crate::compatibility::release::first_existing;
 use crate::compatibility::site::{STORAGE, Site};
 
 const UNKNOWN_ID: &str = "00000000000000000000000000000000";
@@ -113,7 +112,7 @@ impl Gateway {
 
 /// Every route that the literals in the gateway's source could form.
 fn candidates(source: &Path) -> Items {
-    let gateway = first_existing(source, &["service/gateway/src", "gateway/src"]);
+    let gateway = source.join("service/gateway/src");
     let mut routes: Items = SINGLE_ROUTES.map(str::to_owned).into();
     let mut add = |file: &str, prefixes: &[&str], parents: &[&str]| {
         let texts = literals(&gateway.join(file));
@@ -156,9 +155,9 @@ pub fn list(source: &Path) -> Items {
     items.collect()
 }
 
-pub fn missing(released: &Items, _: &Path) -> Items {
+pub fn missing(listed: &Items, _: &Path) -> Items {
     let gateway = Gateway::start();
-    let routes = released.iter().filter(|item| !item.ends_with(" ok"));
+    let routes = listed.iter().filter(|item| !item.ends_with(" ok"));
     let found: Items = routes.flat_map(|route| gateway.items(route)).collect();
-    released.difference(&found).cloned().collect()
+    listed.difference(&found).cloned().collect()
 }

@@ -1,7 +1,6 @@
-//! The names that users and their scripts depend on. Each fixture is a list with one item per
-//! line. Items may be added, but none may disappear.
+//! The names that users and their scripts depend on. Each file in `names/` lists one item per line, and a test fails when one
+//! disappears. `WEIR_BLESS=1` rewrites the lists. `cli/src/command/names.rs` checks the list of commands.
 
-mod cli;
 mod cluster;
 mod grpc;
 mod http;
@@ -10,21 +9,21 @@ mod resources;
 mod source;
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use crate::compatibility::release::{checkout, fixtures, lines, write_lines};
+use crate::compatibility::release::{checkout, lines, write_lines};
 
 type Items = BTreeSet<String>;
 
 /// Lists the items of the binary under test, given the root of its source.
 type List = fn(&Path) -> Items;
 
-/// Returns those of the released items that no longer work.
+/// Returns those of the listed items that no longer work.
 type Missing = fn(&Items, &Path) -> Items;
 
 /// Lists up to three times, because some keys of a running job come and go.
-fn unlisted(list: List, released: &Items, source: &Path) -> Items {
-    let mut missing = released.clone();
+fn unlisted(list: List, listed: &Items, source: &Path) -> Items {
+    let mut missing = listed.clone();
     for _ in 0..3 {
         missing = &missing - &list(source);
         if missing.is_empty() {
@@ -35,29 +34,26 @@ fn unlisted(list: List, released: &Items, source: &Path) -> Items {
 }
 
 macro_rules! lists {
-    ($($name:ident: $list:path $(, $missing:path)?;)*) => {
-        const LISTS: &[(&str, List, Missing)] =
-            &[$((stringify!($name), $list, lists!(@missing $list $(, $missing)?)),)*];
-
-        $(#[test] fn $name() {
-            let files = fixtures(concat!("interface/", stringify!($name), ".txt"));
-            check(&files, lists!(@missing $list $(, $missing)?), &checkout());
+    ($($(#[$attribute:meta])* $name:ident: $list:path $(, $missing:path)?;)*) => {
+        $(#[test] $(#[$attribute])* fn $name() {
+            check(stringify!($name), $list, lists!(@missing $list $(, $missing)?));
         })*
     };
-    (@missing $list:path) => { |released, source| unlisted($list, released, source) };
+    (@missing $list:path) => { |listed, source| unlisted($list, listed, source) };
     (@missing $list:path, $missing:path) => { $missing };
 }
 
 lists! {
     application_file: resources::application_file;
+    #[ignore = "long: make test-full"]
     application_output: cluster::application_output;
-    cli: cli::list, cli::rejected;
     configuration: options::configuration, options::rejected_configuration;
     connector_options: options::connector_options;
     functions: options::functions;
     grpc: grpc::list;
     helm_values: source::helm_values;
     http_routes: http::list, http::missing;
+    #[ignore = "long: make test-full"]
     json_output: cluster::json_output;
     kubernetes_resources: resources::kubernetes;
     metric_names: source::metric_names;
@@ -66,26 +62,19 @@ lists! {
     settings: options::settings, options::rejected_settings;
 }
 
-/// Checks the lists of several releases at once, because most of their items are the same.
-fn check(files: &[PathBuf], missing: Missing, source: &Path) {
-    let mut released = Items::new();
-    for file in files {
-        let items = lines(file);
-        assert!(!items.is_empty(), "{} is empty", file.display());
-        released.extend(items);
+fn check(name: &str, list: List, missing: Missing) {
+    let source = checkout();
+    let file = source.join(format!(
+        "tests/tests/compatibility/interface/names/{name}.txt"
+    ));
+    if std::env::var_os("WEIR_BLESS").is_some() {
+        write_lines(&file, list(&source));
     }
-    let missing = missing(&released, source);
-    assert!(missing.is_empty(), "lost {missing:#?} of {files:#?}");
-}
-
-pub fn record(fixture: &Path, source: &Path) {
-    for (name, list, _) in LISTS {
-        write_lines(&fixture.join(format!("{name}.txt")), list(source));
-    }
-}
-
-pub fn verify(fixture: &Path, source: &Path) {
-    for (name, _, missing) in LISTS {
-        check(&[fixture.join(format!("{name}.txt"))], *missing, source);
-    }
+    let listed = Items::from_iter(lines(&file));
+    assert!(!listed.is_empty(), "{name}.txt is empty");
+    let missing = missing(&listed, &source);
+    assert!(
+        missing.is_empty(),
+        "lost {missing:#?}; if that is intended, remove them from {name}.txt and add an upgrade step to the changelog"
+    );
 }

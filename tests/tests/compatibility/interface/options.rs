@@ -4,6 +4,8 @@ use std::path::Path;
 
 use serde_json::Value;
 use weir_common::config::Config;
+use weir_connectors::CONNECTORS;
+use weir_sql::{Session, SessionDefaults, parse_script};
 use weir_tests::resume::parsed_text;
 
 use super::Items;
@@ -73,7 +75,13 @@ const CONFIGURATION_SAMPLES: &[&str] = &[
 /// Loads the configuration with a command that opens no connection.
 fn loads<'a>(site: &Site, items: impl IntoIterator<Item = &'a str>) -> Result<(), String> {
     let savepoint = weir_tests::resume::newest("sink");
-    let mut arguments = vec!["state", "ls", savepoint.to_str().unwrap(), "--no-count"];
+    let mut arguments = vec![
+        "job",
+        "state",
+        "ls",
+        savepoint.to_str().unwrap(),
+        "--no-count",
+    ];
     for item in items {
         arguments.extend(["--conf", item]);
     }
@@ -121,10 +129,10 @@ pub fn configuration(_: &Path) -> Items {
 }
 
 /// Some keys are only valid together, so they are loaded at once.
-pub fn rejected_configuration(released: &Items, _: &Path) -> Items {
+pub fn rejected_configuration(listed: &Items, _: &Path) -> Items {
     let site = configuration_site();
     assert!(loads(&site, ["taskmanager.no_such_key=1"]).is_err());
-    let loaded = loads(&site, released.iter().map(String::as_str));
+    let loaded = loads(&site, listed.iter().map(String::as_str));
     loaded.err().into_iter().collect()
 }
 
@@ -132,8 +140,7 @@ pub fn rejected_configuration(released: &Items, _: &Path) -> Items {
 /// enumerated value.
 pub fn settings(source: &Path) -> Items {
     const SAMPLES: [&str; 6] = ["true", "false", "1", "10 s", "UTC", ""];
-    let site = Site::new();
-    let accepts = |statement: &String| rejection(&site, statement).is_none();
+    let accepts = |statement: &String| rejection(statement).is_none();
     let mut files = entries(&source.join("common/src/settings"));
     files.extend(
         ["keys.rs", "tuning.rs"].map(|file| source.join("engine/sql/src/options").join(file)),
@@ -157,23 +164,21 @@ pub fn settings(source: &Path) -> Items {
     items
 }
 
-pub fn rejected_settings(released: &Items, _: &Path) -> Items {
-    let site = Site::new();
-    assert!(rejection(&site, "SET 'no.such.key' = '1';").is_some());
-    // Choosing the planner affects the whole script, so it gets one of its own.
-    let (planners, others): (Vec<_>, Vec<_>) =
-        (released.iter()).partition(|set| set.contains("'table.exec.planner'"));
-    let others: Vec<String> = others.iter().map(|set| format!("{set} RESET;")).collect();
-    let scripts = planners.into_iter().cloned().chain([others.join("\n")]);
-    scripts
-        .filter_map(|script| rejection(&site, &script))
-        .collect()
+pub fn rejected_settings(listed: &Items, _: &Path) -> Items {
+    assert!(rejection("SET 'no.such.key' = '1';").is_some());
+    listed.iter().filter_map(|set| rejection(set)).collect()
 }
 
-/// The error for a SET statement, or the warning that its key is unknown.
-fn rejection(site: &Site, script: &str) -> Option<String> {
-    let said = site.run(&["sql", "-e", script]);
-    (said.code != Some(0) || said.err.contains("unknown option")).then_some(said.err)
+/// The first error of a script, or the warning that a key is unknown.
+fn rejection(script: &str) -> Option<String> {
+    let mut session = Session::new(SessionDefaults::new(CONNECTORS)).unwrap();
+    for statement in parse_script(script).unwrap() {
+        if let Err(error) = session.execute(&statement) {
+            return Some(error.to_string());
+        }
+    }
+    let mut warnings = session.take_warnings().into_iter();
+    warnings.find(|warning| warning.contains("unknown option"))
 }
 
 pub fn functions(_: &Path) -> Items {
@@ -280,7 +285,6 @@ const TABLES: &[(&str, &str, &[&str])] = &[
 /// `CONNECTOR USE OPTION` for every option that the error for an unknown option lists.
 pub fn connector_options(_: &Path) -> Items {
     const UNKNOWN: &str = "zzzzzzzz";
-    let site = Site::new();
     let mut items = Items::new();
     for (connector, uses, options) in TABLES {
         let options = options.iter().flat_map(|text| text.split(' '));
@@ -296,16 +300,16 @@ pub fn connector_options(_: &Path) -> Items {
                 "sink" => "INSERT INTO t VALUES (1)",
                 _ => "SELECT * FROM p JOIN t FOR SYSTEM_TIME AS OF p.pt ON p.n = t.event_type",
             };
-            let said = site.sql(&format!(
+            let error = rejection(&format!(
                 "CREATE TABLE p (n INT, pt AS PROCTIME()) WITH ('connector' = 'datagen');
                  CREATE TABLE t (event_type INT{key})
                  WITH ('connector' = '{connector}', '{UNKNOWN}' = '1'{});
                  EXPLAIN {query};",
                 options.concat()
             ));
-            let message = said.err.lines().find(|line| line.contains("error: "));
+            let message = error.as_deref().and_then(|error| error.lines().next());
             let listed = message.and_then(|it| it.split_once(&format!("'{UNKNOWN}'")));
-            let (_, listed) = listed.unwrap_or_else(|| panic!("{connector} {usage}: {said:?}"));
+            let (_, listed) = listed.unwrap_or_else(|| panic!("{connector} {usage}: {error:?}"));
             let listed = listed.split('\'').skip(1).step_by(2);
             items.extend(listed.map(|option| format!("{connector} {usage} {option}")));
         }

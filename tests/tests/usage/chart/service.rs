@@ -12,7 +12,7 @@ use super::{FULL, chart, configuration, helm, object, objects, text, yaml};
 fn nothing_optional_is_rendered_by_default() {
     let sections = "applications provisioner operator gateway auth secrets localPaths \
                     networkPolicy profiles metrics.prometheusRule metrics.dashboards";
-    // After `helm upgrade --reuse-values`, values that the earlier chart lacked are missing.
+    // Helm drops a section that a values file leaves empty.
     let missing: Vec<String> = sections
         .split_whitespace()
         .map(|it| format!("{it}=null"))
@@ -41,7 +41,6 @@ fn nothing_optional_is_rendered_by_default() {
     let pod = &object(&objects_by_default, "StatefulSet", "weir-jobmanager")["spec"]["template"];
     assert_eq!(pod["spec"]["automountServiceAccountToken"], false);
 
-    // An earlier image rejects unknown sections.
     let dir = tempfile::tempdir().unwrap();
     let file = yaml(&configuration(dir.path(), &[], "weir")).remove(0);
     let keys: BTreeSet<&str> = file

@@ -397,7 +397,7 @@ impl World {
             } => return self.prepare(*version, restore).await,
             Effect::BeginRound(round) => return self.begin_round(round).await,
             Effect::PrepareLedger(round) => {
-                return Ok(Outcome::Ledger(Some(self.plan_round(round).await?.1)));
+                return Ok(Outcome::Ledger(self.plan_round(round).await?.1));
             }
             Effect::FindUncommitted { path } => {
                 return Ok(Outcome::Uncommitted(weir_edits::uncommitted_tables(
@@ -464,7 +464,7 @@ impl World {
         Ok(Outcome::Prepared {
             graph: Arc::new(graph),
             contents: launch.contents,
-            ledger: launch.ledger,
+            ledger: Some(launch.ledger),
         })
     }
 
@@ -697,14 +697,6 @@ impl Cluster for World {
 
     fn applications(&self) -> Vec<Arc<v1::ApplicationRecord>> {
         Vec::new()
-    }
-
-    fn require_version_3(&self) -> Result<()> {
-        Ok(())
-    }
-
-    fn keeps_ledgers(&self) -> bool {
-        self.service.keeps_ledgers()
     }
 
     fn check_memory(&self, _: &v1::ApplicationSpec, _: &v1::JobGraph) -> Result<()> {
