@@ -1,7 +1,7 @@
 //! Words that every crate shares: identifiers, key groups, configuration, errors at the edge, limits, clock, metric names.
 //!
-//! Owns: pure values and the rules over them. Must never know: Arrow, RocksDB, gRPC services, tokio. Does no I/O except
-//! for reading the configuration and scripts, and creating private files.
+//! Owns: pure values and the rules over them. Must never know: Arrow, RocksDB, gRPC services. Does no I/O except
+//! for reading the configuration and scripts, creating private files, and waiting between retries.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
@@ -25,6 +25,7 @@ pub mod platform;
 pub mod private_files;
 pub mod problem;
 pub mod regions;
+pub mod retry;
 pub mod row_values;
 pub mod secrets;
 pub mod settings;
