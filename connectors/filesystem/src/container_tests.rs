@@ -115,6 +115,18 @@ fn a_part_file_is_closed_at_its_size() {
 }
 
 #[test]
+fn a_sink_needs_a_directory() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let options = [("path", file.path().to_str().unwrap()), ("format", "avro")];
+    let opened = CONNECTORS.open_sink(&sink("filesystem", &options), sink_context(table(), 0, 1));
+    let error = opened.map(drop).unwrap_err().to_string();
+    assert!(
+        error.contains("is a file, but a sink needs a directory"),
+        "{error}"
+    );
+}
+
+#[test]
 fn a_broken_file_is_named() {
     for format in FORMATS {
         let dir = tempfile::tempdir().unwrap();

@@ -118,6 +118,7 @@ fn kafka_exactly_once() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn kafka_at_least_once() {
     check_kafka("at-least-once", Guarantee::AtLeastOnce);
 }
@@ -181,6 +182,7 @@ fn firehose() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn lambda() {
     let service = Service::ministack("conformance-lambda").unwrap();
     let job = Job::new(None);
@@ -253,6 +255,7 @@ fn jdbc_mariadb_append() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn print() {
     check(
         Job::new(None),

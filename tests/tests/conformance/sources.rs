@@ -51,6 +51,7 @@ fn kafka() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn upsert_kafka() {
     check_kafka(|topic| Table {
         columns: "id BIGINT, PRIMARY KEY (id) NOT ENFORCED".to_owned(),
@@ -123,6 +124,7 @@ fn monitored_directory() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn bounded_directory() {
     let directory = tempfile::tempdir().unwrap();
     write_files(directory.path(), 0..BOUNDED_EVENTS, BOUNDED_SPLITS);
@@ -155,6 +157,7 @@ fn jdbc_postgres() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn jdbc_mariadb() {
     check_jdbc(&Database::mariadb(), "seq_0_to_99999");
 }
@@ -169,11 +172,13 @@ fn sequence(rate: u64) -> String {
 
 /// `faker` is the same source with other column generators.
 #[test]
+#[ignore = "long: make test-full"]
 fn datagen() {
     check_bounded(|rate| Table::of_ids(sequence(rate)));
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn nexmark() {
     // At 1,000 events per second, the millisecond of an event is its number.
     let time = "COALESCE(person.`dateTime`, auction.`dateTime`, bid.`dateTime`)";
@@ -190,6 +195,7 @@ fn nexmark() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn savepoint() {
     let mut job = Job::new(None);
     let input = tempfile::tempdir().unwrap();

@@ -45,6 +45,7 @@ fn insert(command: &mut Command, options: &str) {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn table_endpoint_overrides_the_environment() {
     let ((own, _), (other, strays)) = (service(), service());
     for (options, operation, variable) in [
@@ -77,6 +78,7 @@ fn table_endpoint_overrides_the_environment() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn sts_endpoint_overrides_the_environment() {
     let ((sts, requests), (other, _)) = (service(), service());
     let options = format!(
@@ -90,6 +92,7 @@ fn sts_endpoint_overrides_the_environment() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn the_role_of_a_profile_keeps_its_session_name() {
     let folder = tempfile::tempdir().unwrap();
     let config = folder.path().join("config");
@@ -155,6 +158,7 @@ fn web_identity_takes_each_setting_from_the_table_or_else_the_environment() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn get_records_names_the_stream_of_a_table_with_flinks_options() {
     let kinesis = kinesis(&[("in", 2)]);
     put(&kinesis, "in", 0..10);
@@ -182,6 +186,7 @@ fn get_records_names_the_stream_of_a_table_with_flinks_options() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn fan_out_uses_the_consumer_that_the_table_names_by_arn() {
     let kinesis = kinesis(&[("in", 1)]);
     put(&kinesis, "in", 0..10);
@@ -200,6 +205,7 @@ fn fan_out_uses_the_consumer_that_the_table_names_by_arn() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn legacy_fail_on_error_turns_retries_off() {
     let service = Scripted::start(|call| match (call.operation.as_str(), call.number) {
         ("PutRecords", 0) => Reply::error(500, "InternalFailure", "only once"),

@@ -89,6 +89,7 @@ fn sinks_retry_transient_errors() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn credentials_that_are_unavailable_for_a_moment_are_waited_for() {
     let keys = json!({
         "Code": "Success", "AccessKeyId": "test", "SecretAccessKey": "test", "Token": "test",
@@ -116,6 +117,7 @@ fn credentials_that_are_unavailable_for_a_moment_are_waited_for() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn other_errors_restart_a_running_job() {
     let kinesis = kinesis(&[("in", 1), ("out", 1)]);
     let behind = Arc::clone(&kinesis);
@@ -171,6 +173,7 @@ fn a_record_is_not_skipped_for_an_error_that_is_not_its_fault() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn an_item_is_not_skipped_while_the_key_of_its_table_is_disabled() {
     let service = Scripted::start(|call| match (call.operation.as_str(), call.number) {
         ("BatchWriteItem", 0..2) => {
@@ -186,6 +189,7 @@ fn an_item_is_not_skipped_while_the_key_of_its_table_is_disabled() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn only_function_errors_count_toward_max_attempts() {
     let service = Scripted::start(|call| match (call.operation.as_str(), call.number) {
         ("RequestResponse", 0) => Reply::error(429, "TooManyRequestsException", "slow down"),
@@ -231,12 +235,14 @@ fn look_up(key_bytes: usize, throttled: usize) -> String {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_dynamodb_key_that_is_too_long_matches_no_item() {
     assert_eq!(look_up(2048, 0), r#"{"city":"Oslo"}"#);
     assert_eq!(look_up(2049, 0), r#"{"city":null}"#);
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_throttled_dynamodb_lookup_waits() {
     assert_eq!(look_up(10, 6), r#"{"city":"Oslo"}"#);
 }

@@ -35,6 +35,7 @@ fn dead_letters(statements: &str) -> Vec<Value> {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn sinks_that_share_a_directory_keep_all_their_letters() {
     let letters = dead_letters(
         "EXECUTE STATEMENT SET BEGIN
@@ -50,6 +51,7 @@ fn sinks_that_share_a_directory_keep_all_their_letters() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn binary_records_can_be_recovered() {
     for table in ["`stream`", "delivery"] {
         let letters = dead_letters(&format!("INSERT INTO {table} VALUES (x'80FF01');"));

@@ -57,6 +57,7 @@ fn expected() -> BTreeMap<u64, (u64, u64)> {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn the_table_is_the_result_over_partial_failures_throttling_lost_answers_and_kill_9() {
     let service = Service::dynamodb("result").unwrap();
     let caller = Caller::dynamodb(&service.endpoint()).unwrap();
@@ -179,6 +180,7 @@ fn partitioned_by_is_the_key_of_updates_and_deletions() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn what_cannot_be_written_is_refused_with_the_services_words_and_the_mend() {
     let service = Service::dynamodb("refusals").unwrap();
     let caller = Caller::dynamodb(&service.endpoint()).unwrap();
@@ -233,6 +235,7 @@ fn what_cannot_be_written_is_refused_with_the_services_words_and_the_mend() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn rows_are_looked_up_by_the_whole_key_or_its_partition_over_throttling_and_unread_keys() {
     let service = Service::dynamodb("lookup").unwrap();
     let caller = Caller::dynamodb(&service.endpoint()).unwrap();
@@ -298,6 +301,7 @@ fn rows_are_looked_up_by_the_whole_key_or_its_partition_over_throttling_and_unre
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_job_starts_although_no_question_about_its_table_is_answered() {
     let service = Service::dynamodb("throttled").unwrap();
     let caller = Caller::dynamodb(&service.endpoint()).unwrap();

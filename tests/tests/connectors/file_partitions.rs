@@ -132,6 +132,7 @@ fn rows(said: &Said) -> Vec<&str> {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn prefixes_with_narrow_rights_only_markers_or_java_timestamps_are_read() {
     let objects = [("in/d=2026-01-01T10%3A00/a", "1"), ("empty/_SUCCESS", "")];
     let s3 = Server::start(objects.map(|it| (it.0.into(), it.1.into())).into());
@@ -147,6 +148,7 @@ fn prefixes_with_narrow_rights_only_markers_or_java_timestamps_are_read() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn only_the_partitions_that_a_filter_can_match_are_read() {
     let object = |d: u32| (format!("in/d={d}/f{d}"), format!("{d}\n{}\n", d + 100));
     let mut objects: Vec<_> = (0..20).map(object).collect();
@@ -214,6 +216,7 @@ fn many_partitions_get_one_object_each_and_are_uploaded_in_parallel() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_table_has_its_own_endpoint_region_and_role() {
     let objects = |row: &str| vec![("in/a".to_owned(), row.to_owned())];
     let (cluster, own) = (Server::start(objects("1")), Server::start(objects("2")));

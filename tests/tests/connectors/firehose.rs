@@ -27,6 +27,7 @@ fn create(caller: &Caller, bucket: &Bucket, name: &str) {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn nothing_is_lost_over_partial_failures_throttling_lost_answers_and_kill_9() {
     let service = Service::ministack("firehose").unwrap();
     let caller = Caller::firehose(&service.endpoint()).unwrap();
@@ -92,6 +93,7 @@ fn nothing_is_lost_over_partial_failures_throttling_lost_answers_and_kill_9() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn what_cannot_be_written_is_refused_with_the_services_words_and_the_mend() {
     let service = Service::ministack("firehose-refusals").unwrap();
     let caller = Caller::firehose(&service.endpoint()).unwrap();

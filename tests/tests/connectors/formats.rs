@@ -72,6 +72,7 @@ fn int96_timestamps_keep_their_years() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_row_that_cannot_be_read_or_written_is_a_dead_letter() {
     let sample = Path::new(env!("CARGO_MANIFEST_DIR")).join("samples/formats/int96.parquet");
     let directory = tempfile::tempdir().unwrap();
@@ -163,6 +164,7 @@ fn a_recursive_avro_record_is_read_as_deep_as_it_is_declared() {
 
 /// The stored values are those of `java.sql.Timestamp` in Berlin, for a plain, a skipped and a repeated local time.
 #[test]
+#[ignore = "long: make test-full"]
 fn parquet_timestamps_can_be_in_the_local_time_zone() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("rows.parquet");
@@ -190,6 +192,7 @@ fn parquet_timestamps_can_be_in_the_local_time_zone() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn raw_text_may_be_in_another_character_set() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("log.raw");

@@ -54,6 +54,7 @@ fn each_order_of_the_documentation_finds_its_customer_over_failures() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn several_rows_are_found_by_post_and_remembered() {
     let shop = Shop::start().unwrap();
     let more = ", 'gid.connector.http.source.lookup.header.Authorization' = 'alice:secret',
@@ -73,6 +74,7 @@ fn several_rows_are_found_by_post_and_remembered() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn what_cannot_be_asked_is_refused_with_the_mend() {
     let shop = Shop::start().unwrap();
     sql(&items(&shop, "/items", "")).refuses(&[

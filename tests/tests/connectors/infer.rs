@@ -32,6 +32,7 @@ fn new_topic(brokers: &str) -> String {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn field_names_and_paths_stay_text() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("it's.json");
@@ -42,6 +43,7 @@ fn field_names_and_paths_stay_text() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn csv_is_written_and_read_with_iso_timestamps() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().to_str().unwrap();
@@ -86,6 +88,7 @@ fn a_topic_is_sampled_without_moving_its_group() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_debezium_envelope_comes_from_the_registry() {
     let kafka = SharedKafka::connect().unwrap();
     let (brokers, registry) = (kafka.address(), SchemaRegistry::start().unwrap());
@@ -146,6 +149,7 @@ fn a_later_fraction_is_an_error() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn partitioned_objects_are_sampled_on_s3() {
     let s3 = Service::s3("infer").unwrap();
     let run = |arguments: &[&str]| {
@@ -174,6 +178,7 @@ fn partitioned_objects_are_sampled_on_s3() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn the_columns_of_glue_records_come_from_the_registry() {
     let registry = Scripted::start(|call| {
         let row =

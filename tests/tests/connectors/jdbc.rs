@@ -320,6 +320,7 @@ fn times_are_read_whether_the_column_has_a_zone_or_not(database: &Database) {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn postgresql_is_read_and_written() {
     let database = postgres();
     holds(&database);
@@ -333,6 +334,7 @@ fn mariadb_is_read_and_written() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn postgresql_loses_no_row() {
     let database = postgres();
     keys::hold(&database);
@@ -352,6 +354,7 @@ fn loses_no_row(database: &Database) {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn mariadb_loses_no_row() {
     loses_no_row(&mariadb());
 }
@@ -379,6 +382,7 @@ fn insert_keys(database: &Database, table: &str, key_type: &str, keys: [&str; 2]
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn postgresql_never_truncates_a_value() {
     let database = postgres();
     database.run("CREATE DOMAIN code AS varchar(5); CREATE DOMAIN order_code AS code");
@@ -420,6 +424,7 @@ fn postgresql_never_truncates_a_value() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_lookup_key_beyond_the_range_of_its_column_matches_no_row() {
     let database = postgres();
     database
@@ -436,6 +441,7 @@ fn a_lookup_key_beyond_the_range_of_its_column_matches_no_row() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn mysql_never_truncates_a_value_even_if_the_server_would() {
     let database = mariadb();
     // In the default mode, a table without transactions truncates all but the first row of a statement.
@@ -449,6 +455,7 @@ fn mysql_never_truncates_a_value_even_if_the_server_would() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn unread_partitions_hold_the_watermark_back() {
     let database = postgres();
     database.run(
@@ -469,6 +476,7 @@ fn unread_partitions_hold_the_watermark_back() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_slow_table_gets_a_large_batch_in_short_statements() {
     let database = postgres();
     database.run(

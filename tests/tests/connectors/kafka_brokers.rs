@@ -206,6 +206,7 @@ fn idle_partitions_are_not_polled() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_bounded_read_ends_in_a_compacted_gap() {
     let kafka = Service::kafka_with("compacted", "log.cleaner.backoff.ms=200").unwrap();
     let topics = Topics::on(kafka.address());

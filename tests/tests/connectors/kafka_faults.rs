@@ -179,6 +179,7 @@ fn forgotten_producers_lose_nothing() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn time_outs_that_cannot_work_are_refused() {
     let kafka = Service::kafka_with("maxtimeout", "transaction.max.timeout.ms=60000").unwrap();
     let brokers = kafka.address();

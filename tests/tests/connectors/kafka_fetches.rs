@@ -68,6 +68,7 @@ fn read_compressed_backlog(records: u64, record_bytes: usize, budget_mib: u64, p
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn compressed_backlog_stays_within_the_budget_and_starves_no_partition() {
     read_compressed_backlog(48 * 1200, 8000, 64, 1);
 }
@@ -104,6 +105,7 @@ fn zstd_batch_of_340_megabytes_is_read() {
 
 /// A burst of records makes the source replace its consumer with one that has larger fetches.
 #[test]
+#[ignore = "long: make test-full"]
 fn fetch_size_changes_while_the_bootstrap_server_is_down() {
     let kafka = MockCluster::new(2).unwrap();
     kafka.create_topic("input", 1, 1).unwrap();
@@ -179,6 +181,7 @@ fn with_both_budgets(query: &str, steps: impl Fn(&Pipeline, &str, &dyn Fn(&[(u64
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn latency_budget_changes_neither_late_rows_nor_idleness() {
     let query = "SELECT SUM(n) FROM TUMBLE(TABLE input, DESCRIPTOR(ts), INTERVAL '10' SECOND) GROUP BY window_start, window_end";
     with_both_budgets(query, |pipeline, job, write| {
@@ -193,6 +196,7 @@ fn latency_budget_changes_neither_late_rows_nor_idleness() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn latency_budget_does_not_keep_processing_time_windows_open() {
     let query = "SELECT n FROM TUMBLE(TABLE input, DESCRIPTOR(arrived), INTERVAL '0.2' SECOND) GROUP BY n, window_start, window_end";
     with_both_budgets(query, |pipeline, job, write| {

@@ -110,6 +110,7 @@ fn read_as_a_table(brokers: &str) -> BTreeMap<u64, Value> {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn updates_by_key_are_exact_over_kill_9_and_are_read_back_with_their_keys() {
     let kafka = SharedKafka::connect().unwrap();
     let brokers = kafka.address();

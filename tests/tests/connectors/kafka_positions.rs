@@ -168,6 +168,7 @@ pub fn numbers<const N: usize>(ranges: [Range<u64>; N]) -> Vec<u64> {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_running_job_reads_what_remains_of_trimmed_and_recreated_topics() {
     let kafka = SharedKafka::connect().unwrap();
     let topics = Topics::on(kafka.address());
@@ -228,6 +229,7 @@ fn a_restored_job_fails_at_each_gap_until_it_is_accepted() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_specific_offset_that_is_gone_fails() {
     let kafka = SharedKafka::connect().unwrap();
     let topics = Topics::on(kafka.address());
@@ -261,6 +263,7 @@ fn a_specific_offset_that_is_gone_fails() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn automatic_commits_need_no_checkpoints() {
     let kafka = SharedKafka::connect().unwrap();
     let topics = Topics::on(kafka.address());
@@ -316,6 +319,7 @@ fn a_bounded_read_ends_on_transaction_markers_and_empty_partitions() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn compressed_and_large_records_are_read_from_the_topics_that_match() {
     let kafka = SharedKafka::connect().unwrap();
     let topics = Topics::on(kafka.address());
@@ -343,6 +347,7 @@ fn compressed_and_large_records_are_read_from_the_topics_that_match() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_record_without_a_key_keeps_its_row() {
     let kafka = SharedKafka::connect().unwrap();
     let topics = Topics::on(kafka.address());

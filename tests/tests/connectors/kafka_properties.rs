@@ -36,6 +36,7 @@ fn listener_prefix_is_accepted_and_ignored_properties_are_reported() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn record_without_a_key_for_a_compacted_topic_names_the_key_options() {
     let kafka = SharedKafka::connect().unwrap();
     let (brokers, topic) = (kafka.address(), "needs-keys");

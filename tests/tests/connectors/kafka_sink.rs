@@ -169,6 +169,7 @@ fn records_that_are_too_large_or_misaddressed_become_dead_letters() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn keys_can_be_ignored_and_are_required_by_compacted_topics() {
     let kafka = weir_tests::services::SharedKafka::connect().unwrap();
     let brokers = &kafka.address();

@@ -71,6 +71,7 @@ fn a_restart_without_a_checkpoint_starts_where_the_job_started() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_snapshot_waits_for_the_start_positions() {
     let topic = Topic::named("early-snapshot");
     let pipeline = Pipeline::start();
@@ -95,6 +96,7 @@ fn a_snapshot_waits_for_the_start_positions() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_bounded_job_ends_where_the_topic_ended_when_the_job_started() {
     let topic = Topic::named("bounded");
     topic.create();
@@ -126,6 +128,7 @@ fn a_bounded_job_ends_where_the_topic_ended_when_the_job_started() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_topic_that_appears_after_the_job_has_started_is_read() {
     let topic = Topic::named("late");
     let pipeline = Pipeline::start();
@@ -147,6 +150,7 @@ fn a_topic_that_appears_after_the_job_has_started_is_read() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_topic_that_first_matches_after_a_savepoint_is_read_from_its_beginning() {
     let topic = Topic::named("pattern");
     let pipeline = Pipeline::start();

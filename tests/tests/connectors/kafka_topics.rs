@@ -30,6 +30,7 @@ fn numbers(range: std::ops::Range<u64>) -> impl Iterator<Item = String> {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn rows_choose_their_topic_and_carry_headers_and_time() {
     let kafka = Service::kafka("topics").unwrap();
     let brokers = kafka.address();

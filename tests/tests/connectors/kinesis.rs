@@ -189,6 +189,7 @@ fn the_documented_pipeline_loses_nothing_over_kill_9() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn what_is_wrong_is_said_in_the_services_words() {
     let kinesis = Kinesis::start(Settings::default(), None).unwrap();
     let table = |options: &str| {
@@ -222,6 +223,7 @@ fn what_is_wrong_is_said_in_the_services_words() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_job_that_fails_before_its_first_checkpoint_misses_nothing_since_its_start() {
     const WAIT: Duration = Duration::from_secs(60);
     let kinesis = Kinesis::start(Settings::default(), None).unwrap();
@@ -385,6 +387,7 @@ fn answers(caller: &Caller) -> Vec<Value> {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn the_service_of_the_tests_answers_as_the_emulator() {
     let emulator = Service::kinesis("contract").unwrap();
     let settings = Settings {

@@ -24,6 +24,7 @@ fn number(record: &Value) -> u64 {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn latest_is_the_same_position_after_a_restore_and_in_child_shards() {
     let efo = ", 'source.reader.type' = 'EFO', 'source.efo.consumer.name' = 'weir',
         'source.efo.describe.retry-strategy.delay.min' = '100 ms'";
@@ -50,6 +51,7 @@ fn latest_is_the_same_position_after_a_restore_and_in_child_shards() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn latest_separates_the_records_before_and_after_the_submission() {
     let emulator = Service::kinesis("latest").unwrap();
     let caller = Caller::kinesis(&emulator.endpoint()).unwrap();
@@ -67,6 +69,7 @@ fn latest_separates_the_records_before_and_after_the_submission() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn streams_of_the_same_name_in_two_accounts_resume_at_their_own_positions() {
     let kinesis = kinesis(&[("111", 1), ("222", 1)]);
     put(&kinesis, "111", 0..100);
@@ -204,6 +207,7 @@ fn count_with_a_slow_shard(calls: u64, reply: fn(&Value) -> Reply) {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_shard_that_is_behind_is_not_idle() {
     count_with_a_slow_shard(12, |iterator| {
         Reply::ok(
@@ -213,6 +217,7 @@ fn a_shard_that_is_behind_is_not_idle() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_shard_that_is_throttled_is_not_idle() {
     count_with_a_slow_shard(4, |_| {
         Reply::error(400, "ProvisionedThroughputExceededException", "slow down")
@@ -220,6 +225,7 @@ fn a_shard_that_is_throttled_is_not_idle() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_generated_partition_key_never_names_two_rows() {
     let kinesis = kinesis(&[("in", 4), ("out", 1)]);
     let mut pipeline = Pipeline::start();

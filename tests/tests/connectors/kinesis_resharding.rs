@@ -278,6 +278,7 @@ fn polled_records_count_once_and_in_order_over_reshardings_and_kills() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn subscribed_records_count_once_and_in_order_over_reshardings_and_kills() {
     run_all(Reader::FanOut);
 }

@@ -45,6 +45,7 @@ fn recorded(log: &Path) -> Vec<(String, Value)> {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn nothing_is_lost_and_repeated_records_keep_their_id_over_failures_of_all_kinds() {
     let service = Service::ministack("lambda").unwrap();
     let options = ClusterOptions {
@@ -112,6 +113,7 @@ fn nothing_is_lost_and_repeated_records_keep_their_id_over_failures_of_all_kinds
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn what_a_function_cannot_take_is_told_apart_and_the_rest_is_written() {
     let service = Service::ministack("lambda-refusals").unwrap();
     let folder = tempfile::tempdir().unwrap();

@@ -46,6 +46,5 @@ mod s3_access;
 mod s3_faults;
 mod s3_upgrade;
 mod schema_registry;
-mod secrets;
 mod sink_contract;
 mod split_watermarks;

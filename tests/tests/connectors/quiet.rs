@@ -142,6 +142,7 @@ fn close_and_stay_whole(
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn sessions_over_kafka_close_and_stay_whole() {
     let kafka = ProxiedKafka::start("quiet");
     let brokers = &kafka.brokers;
@@ -194,6 +195,7 @@ fn over_kinesis(options: &str) {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn sessions_over_kinesis_close_and_stay_whole() {
     over_kinesis("");
 }

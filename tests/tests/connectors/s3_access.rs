@@ -142,6 +142,7 @@ fn one_query_reads_buckets_in_several_regions() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn keys_with_empty_segments_are_read() {
     let s3 = Regional::start();
     let script = table("t", "s3://us-east-1/in") + "SELECT * FROM t;";
@@ -163,6 +164,7 @@ fn a_public_bucket_is_read_without_credentials() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn credentials_come_from_a_profile_or_its_process() {
     let s3 = Service::s3("profiles").unwrap();
     let home = tempfile::tempdir().unwrap();
@@ -208,6 +210,7 @@ fn credentials_come_from_a_profile_or_its_process() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn missing_credentials_are_reported_without_asking_a_disabled_metadata_service() {
     let s3 = Regional::start();
     let metadata = Scripted::start(|_| Reply::status(403)).unwrap();
@@ -226,6 +229,7 @@ fn missing_credentials_are_reported_without_asking_a_disabled_metadata_service()
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn the_environment_variables_of_the_first_release_still_apply() {
     let s3 = Service::s3("environment").unwrap();
     let keys = json!({

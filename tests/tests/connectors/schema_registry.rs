@@ -107,6 +107,7 @@ fn records_are_read_by_the_schema_that_they_were_written_with() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn referenced_schemas_are_fetched() {
     let kafka = SharedKafka::connect().unwrap();
     let (brokers, registry) = (kafka.address(), SchemaRegistry::start().unwrap());
@@ -158,6 +159,7 @@ fn referenced_schemas_are_fetched() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn written_schemas_are_registered_as_flink_derives_them() {
     let kafka = SharedKafka::connect().unwrap();
     let (brokers, registry) = (kafka.address(), SchemaRegistry::start().unwrap());
@@ -208,6 +210,7 @@ fn written_schemas_are_registered_as_flink_derives_them() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_deletion_that_has_only_the_key_needs_a_primary_key() {
     let kafka = SharedKafka::connect().unwrap();
     let (brokers, registry) = (kafka.address(), SchemaRegistry::start().unwrap());

@@ -116,6 +116,7 @@ fn one_kinesis_shard_does_not_make_events_of_another_late() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn empty_kinesis_shards_stop_holding_the_watermark_back_when_they_are_idle() {
     let service = Service::kinesis("idle-shards").unwrap();
     let source = kinesis_source(&service, 4, ["a", "c"]);

@@ -91,6 +91,7 @@ fn wait_for_leaderboard(dynamodb: &Caller, expected: &Leaderboard) {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn leaderboard_is_exact_before_and_after_a_task_manager_is_killed() {
     let kafka = SharedKafka::connect().unwrap();
     let service = Service::dynamodb("leaderboard").unwrap();

@@ -135,6 +135,7 @@ fn counts_every_event(catalog: Catalog) {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn counts_every_event_with_glue() {
     counts_every_event(Catalog::Glue);
 }

@@ -109,6 +109,7 @@ fn counts_every_event(parallelism: &str) {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn counts_every_event_at_parallelism_1() {
     counts_every_event("1");
 }

@@ -96,6 +96,7 @@ pub fn wait_for_expiry(brokers: &str) {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn savepoints_restore_after_the_brokers_have_forgotten_their_transactions() {
     let expiring = "transactional.id.expiration.ms=1500\n\
                     transaction.remove.expired.transaction.cleanup.interval.ms=200";
@@ -124,6 +125,7 @@ fn savepoints_restore_after_the_brokers_have_forgotten_their_transactions() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_checkpoint_at_the_start_fixes_the_latest_offsets() {
     let kafka = SharedKafka::connect().unwrap();
     let topics = Topics::create(kafka.address());

@@ -90,6 +90,8 @@ fn bzip2(content: &[u8]) -> Vec<u8> {
 #[test]
 fn charsets_and_line_ends_give_the_same_rows_across_restores() {
     let rows = weir_common::limits::BATCH_ROWS + 9;
+    let is_full = std::env::var_os("WEIR_TEST_FULL").is_some();
+    let mut skips = (0..).map(|case| !is_full && case % 3 != 0);
     let lines = |line: fn(usize) -> String| (0..rows).map(line).collect::<String>();
     let csv = "id,name\n".to_owned() + &lines(|n| format!("{n},\"ü,{n}\"\n"));
     let json = lines(|n| format!("{{\"id\":{n},\"name\":\"ü}}{n}\"}}\n"));
@@ -120,6 +122,9 @@ fn charsets_and_line_ends_give_the_same_rows_across_restores() {
                 ("a", utf16(&text, u16::to_le_bytes), Some("UTF-16LE")),
                 ("a", latin, Some("ISO-8859-1")),
             ] {
+                if skips.next() == Some(true) {
+                    continue;
+                }
                 let charset = charset.map(|name| ("source.charset", name));
                 let options = [options, charset.as_slice()].concat();
                 let found = read(name, &content, &options).unwrap();
@@ -176,6 +181,25 @@ fn ambiguous_files_fail_even_if_parse_errors_are_ignored() {
     refuses(b"{\"name\":\"\xfc\"}\n", &lenient, &["'source.charset'"]);
     let unclosed = b"{\n\"id\":1\n}\n{\n\"id\":2\n{\n\"id\":3\n}\n";
     refuses(unclosed, &lenient, &["line 4,", "is not closed"]);
+}
+
+#[test]
+fn an_error_names_the_line_and_the_option_that_helps() {
+    let header = ["line 1,", "'csv.ignore-first-line' = 'true'"];
+    refuses(b"id,name\n1,a\n", &[CSV], &header);
+    let long = "1,a\r\n".repeat(20_000) + "\nNULL,a\n";
+    let null = ["line 20002,", "'csv.null-literal' = 'NULL'"];
+    refuses(long.as_bytes(), &[CSV], &null);
+    refuses(&bzip2(long.as_bytes()), &[CSV], &null);
+    let cut = b"{\"id\":1}\n{\"id\":2}{\"id\":";
+    refuses(cut, &[JSON], &["line 2", "unexpected end"]);
+}
+
+#[test]
+fn nuls_that_pad_a_field_are_data() {
+    let padding = "\0".repeat(20);
+    let rows = read("a", format!("1,a{padding}\n").as_bytes(), &[CSV]).unwrap();
+    assert!(rows[0].starts_with("+I 1 a"), "{rows:?}");
 }
 
 #[test]

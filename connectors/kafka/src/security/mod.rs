@@ -328,6 +328,53 @@ mod tests {
     }
 
     #[test]
+    fn a_login_that_cannot_work_is_refused() {
+        let mechanism = |name| ("sasl.mechanism", name);
+        let login = |jaas| ("sasl.jaas.config", jaas);
+        let (plain, bearer) = (mechanism("PLAIN"), mechanism("OAUTHBEARER"));
+        let endpoint = "sasl.oauthbearer.token.endpoint.url";
+        for (given, expected) in [
+            (&[][..], "'properties.sasl.mechanism': one of PLAIN"),
+            (&[plain], "properties.sasl.jaas.config"),
+            (
+                &[plain, login("a.ScramLoginModule required;")],
+                "PlainLoginModule",
+            ),
+            (&[("ssl.truststore.type", "PKCS11")], "'PKCS12'"),
+            (
+                &[("sasl.login.callback.handler.class", "a.Handler")],
+                "cannot be loaded",
+            ),
+            (
+                &[
+                    bearer,
+                    login("a.OAuthBearerLoginModule required clientId=a clientSecret=b;"),
+                ],
+                endpoint,
+            ),
+            (
+                &[
+                    bearer,
+                    login("a.OAuthBearerLoginModule required;"),
+                    (endpoint, "file:///token"),
+                ],
+                "HTTP or HTTPS",
+            ),
+            (
+                &[
+                    bearer,
+                    login("a.OAuthBearerLoginModule required extension_pool=a;"),
+                ],
+                "extension_pool",
+            ),
+        ] {
+            let given = [&[("security.protocol", "SASL_SSL")], given].concat();
+            let error = read(&given).unwrap_err().to_string();
+            assert!(error.contains(expected), "{error}");
+        }
+    }
+
+    #[test]
     fn credentials_do_not_appear_in_debug_output_or_errors() {
         let login = |jaas: &str| {
             read(&[

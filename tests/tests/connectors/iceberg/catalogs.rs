@@ -43,6 +43,7 @@ fn commits_once(catalog: Catalog) {
 
 /// The requests are signed, but MiniStack does not verify signatures.
 #[test]
+#[ignore = "long: make test-full"]
 fn s3_tables_commits_once_despite_a_conflict_and_lost_responses() {
     commits_once(Catalog::S3Tables);
 }

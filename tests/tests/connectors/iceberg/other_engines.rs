@@ -80,6 +80,7 @@ fn the_java_library_reads_merged_manifests_and_keeps_rows_with_nan() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_table_that_was_registered_from_another_catalog_accepts_commits() {
     let (lake, directory) = (
         Lake::start(Catalog::Glue).unwrap(),

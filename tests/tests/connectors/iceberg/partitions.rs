@@ -85,6 +85,7 @@ fn scans_find_every_row(catalog: Catalog) {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn scans_find_every_row_of_every_transform() {
     scans_find_every_row(Catalog::Glue);
 }

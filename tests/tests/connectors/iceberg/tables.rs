@@ -8,6 +8,7 @@ use weir_tests::service::{Service, TIMEOUT};
 use super::{TABLE, insert};
 
 #[test]
+#[ignore = "long: make test-full"]
 fn an_existing_table_is_matched_by_name_or_refused() {
     let lake = Lake::start(Catalog::Glue).unwrap();
     let fields = json!([

@@ -10,6 +10,7 @@ use super::{Peer, Topics, sample, sample_path};
 const FORMAT: &str = "debezium-avro-confluent";
 
 #[test]
+#[ignore = "long: make test-full"]
 fn debezium_events_are_written_with_a_derived_given_or_nullable_schema() {
     let (topics, registry) = (Topics::new(), SchemaRegistry::start().unwrap());
     let (peer, url) = (Peer::default(), format!("http://{}", registry.address));

@@ -52,6 +52,7 @@ impl Site {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn protobuf_follows_references_message_indexes_and_evolution() {
     const FORMAT: &str = "protobuf-confluent";
     const COLUMNS: &str = "id BIGINT, customer ROW<name STRING>, tags ARRAY<STRING>";
@@ -148,6 +149,7 @@ fn protobuf_follows_references_message_indexes_and_evolution() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_derived_protobuf_schema_keeps_nulls_and_field_numbers() {
     let site = Site::start();
     let topic = site.topics.create("people", &[]);
@@ -188,6 +190,7 @@ fn a_derived_protobuf_schema_keeps_nulls_and_field_numbers() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn the_number_of_a_removed_field_is_not_used_again() {
     let site = Site::start();
     let topic = site.topics.create("prices", &[]);
@@ -202,6 +205,7 @@ fn the_number_of_a_removed_field_is_not_used_again() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn json_follows_references_and_evolution_and_passes_validation() {
     const FORMAT: &str = "json-confluent";
     const COLUMNS: &str = "id BIGINT, customer ROW<name STRING>, price DOUBLE";

@@ -7,6 +7,7 @@ use super::cases::{EVENT, order_columns};
 use super::{Peer, Topics, query, sample, sample_path};
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_compiled_plan_copies_messages_without_the_descriptor_file() {
     let (topics, peer, protos) = (Topics::new(), Peer::default(), sample_path("proto"));
     let directory = tempfile::tempdir().unwrap();
@@ -51,6 +52,7 @@ fn a_compiled_plan_copies_messages_without_the_descriptor_file() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_null_string_is_written_as_its_literal() {
     let (topics, protos) = (Topics::new(), sample_path("proto"));
     let options = format!(
@@ -76,6 +78,7 @@ fn a_null_string_is_written_as_its_literal() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_message_with_only_defaults_is_an_empty_record_and_no_tombstone() {
     let topics = Topics::new();
     let topic = topics.create("out", &[]);

@@ -19,6 +19,7 @@ fn framed(id: u32, body: &[u8]) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_schema_and_its_references_come_from_the_context_of_the_subject() {
     let (topics, registry) = (Topics::new(), SchemaRegistry::start().unwrap());
     let part = |number| format!("message Part {{ optional int32 n = {number}; }}");
@@ -42,6 +43,7 @@ fn a_schema_and_its_references_come_from_the_context_of_the_subject() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn an_unreadable_schema_is_no_fault_of_its_records() {
     let (topics, registry) = (Topics::new(), SchemaRegistry::start().unwrap());
     let id = registry.register_protobuf("orders", "message Order { optional Unknown n = 1; }", &[]);
@@ -60,6 +62,7 @@ fn an_unreadable_schema_is_no_fault_of_its_records() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn headers_name_the_schemas_of_a_key_and_a_value() {
     let (topics, registry) = (Topics::new(), SchemaRegistry::start().unwrap());
     let key = json!({"type": "record", "name": "Key", "fields": [{"name": "id", "type": "int"}]});

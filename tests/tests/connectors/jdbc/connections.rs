@@ -48,6 +48,7 @@ fn postgresql_that_requires_tls_is_reached() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn mysql_that_requires_tls_is_reached() {
     let folder = tempfile::tempdir().unwrap();
     write_certificates(folder.path()).unwrap();
@@ -63,6 +64,7 @@ fn mysql_that_requires_tls_is_reached() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn only_preferred_tls_falls_back_to_plain_text() {
     let database = super::mariadb();
     database.run(TABLE);
@@ -72,6 +74,7 @@ fn only_preferred_tls_falls_back_to_plain_text() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn the_host_with_the_wanted_role_is_chosen() {
     let database = postgres();
     database.run(TABLE);
@@ -86,6 +89,7 @@ fn the_host_with_the_wanted_role_is_chosen() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn the_self_signed_certificate_of_postgresql_is_verified() {
     let folder = tempfile::tempdir().unwrap();
     let (own, other) = (folder.path().join("own"), folder.path().join("other"));
@@ -109,6 +113,7 @@ fn the_self_signed_certificate_of_postgresql_is_verified() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn jobs_behind_a_transaction_pool_write_to_their_own_tables() {
     let database = postgres();
     database.run("CREATE SCHEMA other; CREATE TABLE a (n bigint); CREATE TABLE b (n bigint); CREATE TABLE other.a (n bigint)");
@@ -146,6 +151,7 @@ fn jobs_behind_a_transaction_pool_write_to_their_own_tables() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn lookups_reuse_four_connections_and_replace_closed_ones() {
     let database = postgres();
     database.run(
