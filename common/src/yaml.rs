@@ -52,9 +52,14 @@ impl From<Error> for Mistake {
 /// Those of [`parse`], with the causes that the parser does not name.
 pub fn parse_file(text: &str) -> Result<Node, Mistake> {
     parse(text, 0).map_err(|mut mistake| {
-        // Cron schedules begin with these.
-        let source = text.lines().nth(mistake.line.saturating_sub(1));
-        if source.is_some_and(|line| line.contains(": *") || line.contains(": @")) {
+        let source = text
+            .lines()
+            .nth(mistake.line.saturating_sub(1))
+            .unwrap_or_default();
+        if source.starts_with("```") {
+            mistake.message += "; remove the Markdown code fence";
+        } else if source.contains(": *") || source.contains(": @") {
+            // Cron schedules begin with these.
             mistake.message += "; put quotes around a value that begins with '*' or '@'";
         }
         mistake.message += &non_breaking_space_note(text);
@@ -95,7 +100,7 @@ mod tests {
     #[test]
     fn common_syntax_errors_name_their_cause() {
         for (text, cause) in [
-            ("```yaml\na: 1\n```", "unexpected character"),
+            ("```yaml\na: 1\n```", "Markdown"),
             ("a:\u{a0}1\nb: 2", "non-breaking"),
             ("a:\n\t- b: 1", "tab"),
             ("a: */5 * * * *", "put quotes around"),

@@ -158,6 +158,7 @@ macro_rules! contract_tests {
 }
 
 contract_tests!(
+    #[ignore = "long: make test-full"]
     jdbc,
     #[ignore = "long: make test-full"]
     dynamodb,

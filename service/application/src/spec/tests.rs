@@ -242,7 +242,7 @@ fn an_incomplete_document_is_rejected() {
             "name:\u{a0}a\ncode: b",
             "line 1 contains a non-breaking space",
         ),
-        ("```yaml\nname: a", "unexpected character"),
+        ("```yaml\nname: a", "remove the Markdown code fence"),
         ("name: a", "code: is required"),
         ("name: a\ncode: a.jar\narguments: --fast", "expected a list"),
         (
