@@ -220,7 +220,6 @@ impl Gate {
         let verdict = match rule {
             _ if !self.authenticator.is_enabled() => Ok(()),
             Some(rule) => rule.authorize(&principal, action),
-            // Clients detect an older release by this code.
             None => Err(Status::unimplemented("unknown method")),
         };
         match verdict {
@@ -314,52 +313,4 @@ fn code_of(response: &Response<Body>) -> Code {
 }
 
 #[cfg(test)]
-mod tests {
-    use futures::FutureExt;
-    use weir_common::config::AuthConfig;
-
-    use super::*;
-
-    #[tokio::test]
-    async fn a_saturated_class_of_calls_does_not_block_the_others() {
-        let layer = GrpcLayer::new(
-            Authenticator::new(&AuthConfig::default()).unwrap(),
-            LocalUsers::Ignored,
-        );
-        let service = layer.layer(tower::service_fn(|request: Request<Body>| async move {
-            if request.headers().contains_key("hang") {
-                std::future::pending::<()>().await;
-            }
-            Ok::<_, Infallible>(Response::new(Body::empty()))
-        }));
-        let call = |method: &str, header: &str| {
-            let request = Request::post(format!("/weir.v1.{method}")).header(header, "1");
-            let empty_message = Body::new(axum::body::Body::from(vec![0_u8; 5]));
-            service.clone().call(request.body(empty_message).unwrap())
-        };
-        let mut open = Vec::new();
-        for (method, limit) in [
-            ("ApplicationService/ReadLogs", 4096),
-            ("JobService/StopJob", 512),
-            ("JobService/ListJobs", 1024),
-        ] {
-            assert_eq!(code_of(&call(method, "answer").await.unwrap()), Code::Ok);
-            for _ in 0..limit {
-                let mut hanging = call(method, "hang");
-                assert!((&mut hanging).now_or_never().is_none());
-                open.push(hanging);
-            }
-            assert_eq!(
-                code_of(&call(method, "answer").await.unwrap()),
-                Code::Unavailable
-            );
-        }
-        let heartbeat = call("JobManagerControl/Heartbeat", "answer").await;
-        assert_eq!(code_of(&heartbeat.unwrap()), Code::Ok);
-        drop(open);
-        assert_eq!(
-            code_of(&call("JobService/StopJob", "answer").await.unwrap()),
-            Code::Ok
-        );
-    }
-}
+mod tests;

@@ -18,7 +18,6 @@ mod obstacle;
 mod policy;
 #[cfg(test)]
 mod tests;
-mod units;
 mod window;
 
 pub use decision::{Decision, Inputs, Reason};

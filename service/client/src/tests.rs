@@ -28,7 +28,7 @@ async fn attempts(method: &str, message: &[u8], change: Option<LeaderChange>) ->
     count.load(Ordering::SeqCst)
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_call_is_repeated_only_if_it_cannot_take_effect_twice() {
     let with_id = v1::StopJobRequest {
         request_id: "a".to_owned(),
@@ -87,7 +87,7 @@ async fn an_attempt_that_times_out_uses_up_the_patience() {
     assert_eq!(count.into_inner(), 1);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_storage_error_is_not_reported_as_a_missing_leader() {
     let outage = || Status::unavailable("cannot write to the storage");
     let reported = async |status: Status| {

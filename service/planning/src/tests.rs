@@ -2,6 +2,7 @@
 
 mod changes;
 mod checks;
+mod dead_letters;
 mod diff;
 mod ledger;
 mod local;

@@ -28,7 +28,11 @@ fn submit(gateway: &Gateway, name: &str, script: &str) -> String {
         "job.sql",
         format!("SET 'pipeline.name' = '{name}'; {script}"),
     );
-    gateway.weir(&["run", "job.sql"]).fine().trim().to_owned()
+    gateway
+        .weir(&["job", "run", "job.sql"])
+        .fine()
+        .trim()
+        .to_owned()
 }
 
 /// Starts [`COUNTS`] and waits until it runs.

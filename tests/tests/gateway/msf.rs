@@ -1,5 +1,7 @@
 //! The MSF API, through boto3, the AWS CLI and OpenTofu. The scenarios are in `tests/msf`.
 
+mod plain_http;
+
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
@@ -82,6 +84,7 @@ fn jar_life_cycle(client: &str, line: &str) {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn boto3_takes_a_sql_application_through_its_life() {
     scenario("life_cycle.py", &["boto3"]);
 }
@@ -133,27 +136,32 @@ fn a_pyflink_program_is_updated_and_rolled_back() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn python_functions_in_s3_are_deployed_updated_and_rolled_back() {
     let environment = crate::compatibility::python::environment();
     scenario_in(environment, "python_functions.py", &[]);
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn settings_are_returned_and_bad_requests_get_aws_errors() {
     scenario("configuration.py", &[]);
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn errors_name_remedies_that_work_with_this_api() {
     scenario("remedies.py", &[]);
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn enhanced_snapshots_outlive_their_application() {
     scenario("enhanced_snapshots.py", &[]);
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn the_weir_cli_and_the_api_manage_the_same_applications() {
     scenario("both_clients.py", &[]);
 }

@@ -4,10 +4,11 @@ use weir_tests::eventually::eventually;
 use weir_tests::service::{Service, TIMEOUT};
 
 use crate::manual::page::{Page, repository};
+use crate::service::QUICK;
 
 #[test]
 fn the_commands_of_the_readme_work() {
-    let service = Service::start().unwrap();
+    let service = Service::with_conf(&QUICK).unwrap();
     for path in ["examples/orders.yaml", "examples/orders.sql"] {
         service.write(path, std::fs::read(repository().join(path)).unwrap());
     }

@@ -3,6 +3,7 @@
 //! - Every `sql` block is planned in this process, which opens no connection and starts no job.
 //! - If `Output:` and a `text` block follow, the block is also run and its rows are compared.
 //!   Earlier runnable INSERTs of the page run first, so that a page can write its sample data.
+//!   `make test` runs the blocks of only some pages.
 //! - A `sql application` block uses runtime properties, and is not planned here.
 //! - Each line of a `sql refused` block must be rejected as unsupported.
 
@@ -13,6 +14,7 @@ use weir_connectors::CONNECTORS;
 use weir_sql::{
     Session, SessionDefaults, Spanned, SqlError, Statement, StatementResult, parse_script,
 };
+use weir_tests::tier;
 
 use crate::manual::page::{self, CodeBlock, Page, repository};
 use crate::manual::{assert_no_problems, output};
@@ -29,6 +31,7 @@ struct PageSession {
     directory: TempDir,
     /// The statements that rebuild the session in a new process.
     history: Vec<HistoryEntry>,
+    runs_examples: bool,
 }
 
 struct HistoryEntry {
@@ -38,11 +41,12 @@ struct HistoryEntry {
 }
 
 impl PageSession {
-    fn new() -> Self {
+    fn new(runs_examples: bool) -> Self {
         Self {
             session: Session::new(SessionDefaults::new(CONNECTORS)).unwrap(),
             directory: tempfile::tempdir().unwrap(),
             history: Vec::new(),
+            runs_examples,
         }
     }
 
@@ -57,7 +61,7 @@ impl PageSession {
             let recorded = self.record(&statement, &result, expected.is_some());
             recorded.map_err(|message| (block.line + statement.start.line as usize, message))?;
         }
-        match expected {
+        match expected.filter(|_| self.runs_examples) {
             Some(expected) => self.run(&expected.code).map_err(|e| (expected.line, e)),
             None => Ok(()),
         }
@@ -132,8 +136,8 @@ fn is_output(block: &CodeBlock) -> bool {
     block.language == "text" && block.preceding_text == "Output:"
 }
 
-fn failing_examples(page: &Page) -> Vec<String> {
-    let mut session = PageSession::new();
+fn failing_examples(page: &Page, runs_examples: bool) -> Vec<String> {
+    let mut session = PageSession::new(runs_examples);
     let mut problems = Vec::new();
     for (index, block) in page.blocks.iter().enumerate() {
         let expected = page.blocks.get(index + 1).filter(|next| is_output(next));
@@ -153,12 +157,16 @@ fn failing_examples(page: &Page) -> Vec<String> {
 fn sql_examples_plan_and_print_their_output() {
     let mut pages = page::all();
     pages.retain(|page| page.path == Path::new("README.md") || page.path.starts_with("docs"));
-    assert!(pages.iter().flat_map(|page| &page.blocks).any(is_output));
-    let pages = &pages;
+    let with_output = pages
+        .iter()
+        .filter(|page| page.blocks.iter().any(is_output));
+    let executed = tier::sample(with_output.map(|page| &page.path), 4);
+    assert!(!executed.is_empty());
+    let check = |page: &Page| failing_examples(page, executed.contains(&&page.path));
     let mut problems: Vec<String> = std::thread::scope(|scope| {
         let spawn = |first| {
             let share = pages.iter().skip(first).step_by(THREADS);
-            scope.spawn(move || share.flat_map(failing_examples).collect::<Vec<_>>())
+            scope.spawn(move || share.flat_map(check).collect::<Vec<_>>())
         };
         let threads: Vec<_> = (0..THREADS).map(spawn).collect();
         let results = threads.into_iter().map(|thread| thread.join().unwrap());
@@ -196,7 +204,7 @@ fn a_faulty_example_is_reported_with_page_and_line() {
         (with_output(endless), "a.md:3: an example with output must"),
         (with_output(remote), "a.md:4: an example with output must"),
     ] {
-        let problems = failing_examples(&Page::parse("a.md", &text));
+        let problems = failing_examples(&Page::parse("a.md", &text), true);
         assert!(
             matches!(&problems[..], [problem] if problem.starts_with(expected)),
             "{text}\n{problems:?}"

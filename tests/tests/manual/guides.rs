@@ -39,6 +39,7 @@ fn follow_with_kafka(page: &str, topic: &str, aws: &services::Service) {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn finding_missing_rows() {
     follow(&start(&[]), &blocks("docs/guides/missing-rows.md", &[]));
 }

@@ -7,6 +7,7 @@ use crate::manual::page::CodeBlock;
 use crate::manual::walkthrough::{blocks, follow, start};
 
 #[test]
+#[ignore = "long: make test-full"]
 fn the_tutorial_aggregates_a_topic_into_s3() {
     let kafka = SharedKafka::connect().unwrap();
     let s3 = services::Service::s3("tutorial").unwrap();

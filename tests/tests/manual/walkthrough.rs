@@ -12,6 +12,7 @@ use weir_tests::said::{Said, said};
 use weir_tests::service::{Service, ServiceOptions, TIMEOUT};
 
 use crate::manual::page::{CodeBlock, Page};
+use crate::service::QUICK;
 
 /// A service with dummy AWS credentials and these further variables, which the commands get too.
 pub fn start(variables: &[(&str, &str)]) -> Service {
@@ -24,6 +25,9 @@ pub fn start(variables: &[(&str, &str)]) -> Service {
     ];
     let all = credentials.iter().chain(variables);
     let options = ServiceOptions {
+        conf: QUICK
+            .map(|(key, value)| (key.to_owned(), value.to_owned()))
+            .into(),
         environment: all
             .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
             .collect(),

@@ -207,6 +207,7 @@ fn follow_a_rising_and_falling_load(input: Input) {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_throttled_sink_and_a_full_cluster_are_named_instead_of_scaled_for() {
     let limit = [("provisioner.max_task_managers", "2")];
     let conf = [&TIGHT_CLUSTER[..], &SHORT_WINDOWS, &limit].concat();

@@ -26,6 +26,7 @@ fn names_in(directory: &Path) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn an_application_starts_from_the_chosen_state() {
     let mut pipeline = Pipeline::start();
     let service = Service::start().unwrap();
@@ -127,6 +128,7 @@ fn a_failed_update_leaves_no_files_and_a_failed_application_can_be_corrected() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn an_application_is_updated_and_restored_on_s3() {
     let s3 = services::Service::s3("application-backups").unwrap();
     let mut pipeline = Pipeline::start();
@@ -169,6 +171,7 @@ fn an_application_is_updated_and_restored_on_s3() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_finished_application_is_ready_and_repeats_nothing() {
     let service = Service::start().unwrap();
     let output = service.path("output");

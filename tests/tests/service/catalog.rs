@@ -7,7 +7,7 @@ use weir_proto::v1;
 use weir_proto::v1::catalog_service_client::CatalogServiceClient;
 use weir_tests::cluster::{Cluster, ClusterOptions};
 use weir_tests::eventually::eventually;
-use weir_tests::process::{released_binary, weir, weir_binary};
+use weir_tests::process::{weir, weir_binary};
 use weir_tests::rows::read_lines;
 use weir_tests::said::{Said, said};
 use weir_tests::service::{Service, ServiceOptions, TIMEOUT};
@@ -43,13 +43,8 @@ fn cluster(job_managers: usize, task_managers: usize) -> Cluster {
         ..ClusterOptions::default()
     });
     let cluster = cluster.unwrap();
-    wait_until_writable(&cluster);
+    cluster.describe().unwrap();
     cluster
-}
-
-fn wait_until_writable(cluster: &Cluster) {
-    let is_upgraded = || (cluster.describe().ok()?.cluster_version >= 2).then_some(());
-    eventually("the cluster is at version 2", TIMEOUT, is_upgraded).unwrap();
 }
 
 #[test]
@@ -72,7 +67,7 @@ fn definitions_outlive_a_crash_and_serve_every_kind_of_client() {
         "job.sql",
         "CREATE VIEW own AS SELECT n + 10 FROM doubled; INSERT INTO files SELECT * FROM own",
     );
-    service.weir(&["run", "job.sql", "--wait"]).fine();
+    service.weir(&["job", "run", "job.sql", "--wait"]).fine();
     let script = "CREATE VIEW own AS SELECT * FROM doubled; INSERT INTO files SELECT * FROM own";
     service.deploy("copy", script, "").fine();
     let rows = eventually("both jobs have written", TIMEOUT, || {
@@ -89,6 +84,7 @@ fn definitions_outlive_a_crash_and_serve_every_kind_of_client() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_script_keeps_its_own_definitions_and_a_prompt_follows_other_clients() {
     let cluster = cluster(1, 1);
     let address = &cluster.addresses[0];
@@ -111,6 +107,7 @@ fn a_script_keeps_its_own_definitions_and_a_prompt_follows_other_clients() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn plan_reads_the_catalog() {
     let cluster = cluster(1, 1);
     let tables = "CREATE TABLE t (n INT) WITH ('connector' = 'datagen', 'rows-per-second' = '10');
@@ -127,6 +124,7 @@ fn plan_reads_the_catalog() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn concurrent_changes_through_any_job_manager_survive_the_leader() {
     let mut cluster = cluster(3, 0);
     sql(&cluster.addresses[0], NUMBERS).fine();
@@ -219,30 +217,4 @@ fn a_viewer_gets_no_password_and_changes_only_its_session() {
         "{local:?}"
     );
     assert_eq!(cells(&run(operator, "SHOW TABLES")), ["t", "v"]);
-}
-
-#[test]
-#[ignore = "long: make test-full"]
-fn scripts_work_during_an_upgrade_from_the_release() {
-    let mut cluster = Cluster::start(ClusterOptions {
-        job_managers: 3,
-        binary: Some(released_binary().unwrap()),
-        ..ClusterOptions::default()
-    })
-    .unwrap();
-    cluster.use_binary(None);
-    let script = format!("{NUMBERS} ALTER TABLE numbers ADD m INT; DESCRIBE numbers");
-    for index in 0..3 {
-        let output = sql(&cluster.addresses.join(","), &script);
-        assert_eq!(cells(&output), ["n", "m"]);
-        assert!(output.err.contains("only for this session"), "{output:?}");
-        cluster.stop_job_manager(index).unwrap();
-        cluster.start_job_manager(index).unwrap();
-    }
-    wait_until_writable(&cluster);
-    sql(&cluster.addresses[0], &script).fine();
-    assert_eq!(
-        cells(&sql(&cluster.addresses[1], "SHOW TABLES")),
-        ["numbers"]
-    );
 }

@@ -66,7 +66,7 @@ fn check(service: &Service, name: &str, options: &str) {
 }
 
 #[test]
-fn letters_are_read_from_files_and_streams() {
+fn letters_are_read_from_files() {
     let service = Service::start().unwrap();
     let files = format!(
         "'connector' = 'filesystem', 'path' = '{}', 'format' = 'parquet'",
@@ -74,6 +74,20 @@ fn letters_are_read_from_files_and_streams() {
     );
     check(&service, "files", &files);
 
+    let printed = script(&service, "printed", "'connector' = 'print'");
+    service.deploy("printed", &printed, FIELDS).fine();
+    service
+        .app(&["dead-letters", "printed"])
+        .refuses(&["cannot read the dead-letter table 'rejects'", "'print'"]);
+    service
+        .app(&["dead-letters", "files", "--rows=1001"])
+        .refuses(&["1000 letters"]);
+}
+
+#[test]
+#[ignore = "long: make test-full"]
+fn letters_are_read_from_streams() {
+    let service = Service::start().unwrap();
     let kafka = SharedKafka::connect().unwrap();
     let (brokers, topic) = (
         kafka.address(),
@@ -94,18 +108,10 @@ fn letters_are_read_from_files_and_streams() {
         access(&kinesis.endpoint)
     );
     check(&service, "stream", &options);
-
-    let printed = script(&service, "printed", "'connector' = 'print'");
-    service.deploy("printed", &printed, FIELDS).fine();
-    service
-        .app(&["dead-letters", "printed"])
-        .refuses(&["cannot read the dead-letter table 'rejects'", "'print'"]);
-    service
-        .app(&["dead-letters", "files", "--rows=1001"])
-        .refuses(&["1000 letters"]);
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn letters_are_read_from_a_database_until_the_time_is_up() {
     let (service, database) = (
         Service::start().unwrap(),

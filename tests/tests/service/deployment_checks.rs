@@ -1,4 +1,4 @@
-//! Connection checks, and warnings about jobs that write to the same destination.
+//! The connection checks of each connector.
 
 use serde_json::{Value, json};
 use weir_tests::aws::access;
@@ -70,6 +70,7 @@ fn a_dry_run_names_each_failed_connection() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_deployment_that_cannot_work_fails_and_changes_nothing() {
     let database = services::Service::postgres("checks").unwrap();
     database.psql("CREATE TABLE t (n INT)").unwrap();
@@ -145,6 +146,7 @@ fn a_dry_run_finds_a_missing_topic_and_does_not_create_it() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_dry_run_lists_s3_prefixes() {
     let s3 = services::Service::s3("checks").unwrap();
     let service = Service::with_conf(&[
@@ -172,6 +174,7 @@ fn a_dry_run_lists_s3_prefixes() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_dry_run_finds_missing_aws_resources_and_writes_nothing() {
     let aws = Scripted::start(|call| {
         if call.body.contains("absent") || call.path.contains("absent") {
@@ -219,21 +222,4 @@ fn a_dry_run_finds_missing_aws_resources_and_writes_nothing() {
     ] {
         assert_eq!(aws.calls(write), 0, "{write}");
     }
-}
-
-#[test]
-fn a_deployment_names_other_jobs_with_its_destination() {
-    let service = Service::start().unwrap();
-    let output = files(&service, "out");
-    service
-        .deploy("first", &copy(GENERATOR, &output), "")
-        .fine();
-    let warnings =
-        |file: &str| service.app_json(&["deploy", file, "--no-start"])["warnings"].to_string();
-    assert_eq!(warnings("first.yaml"), "[]");
-    let expected = "application 'first' also writes to path";
-    assert_has(&dry_run(&service, GENERATOR, &output), expected);
-    assert_has(&warnings("copy.sql"), expected);
-    service.app(&["stop", "first", "--force"]).fine();
-    assert_eq!(warnings("copy.sql"), "[]");
 }

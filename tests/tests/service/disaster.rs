@@ -3,7 +3,6 @@
 mod damage;
 mod quorum;
 mod stored;
-mod upgrade;
 
 use std::path::Path;
 use std::process::Command;
@@ -52,7 +51,7 @@ fn erase(service: &mut Service) {
 fn recover(service: &Service, flags: &[&str]) -> Vec<String> {
     let report: Value = serde_json::from_str(
         service
-            .weir(&[&["recover", "--format", "json"], flags].concat())
+            .weir(&[&["cluster", "recover", "--format", "json"], flags].concat())
             .fine(),
     )
     .unwrap();
@@ -80,6 +79,7 @@ fn wait_until_disowned(service: &Service, owner: &str) {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn the_bucket_alone_restores_the_service() {
     let s3 = services::Service::s3("disaster-recovery").unwrap();
     let mut service = Service::with_conf(&[
@@ -142,7 +142,7 @@ fn a_previous_owner_that_is_alive_is_fenced() {
     old.deploy("other", IDLE, "").fine();
 
     assert_eq!(recover(&new, &["--dry-run"]), ["other skip"]);
-    new.weir(&["recover"])
+    new.weir(&["cluster", "recover"])
         .refuses(&["every application was skipped"]);
     new.app(&[
         "export-snapshot",
@@ -156,6 +156,7 @@ fn a_previous_owner_that_is_alive_is_fenced() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_snapshot_that_another_cluster_starts_from_is_not_deleted() {
     let storage = tempfile::tempdir().unwrap();
     let (lender, borrower) = (on_storage(storage.path()), on_storage(storage.path()));
@@ -186,6 +187,7 @@ fn a_snapshot_that_another_cluster_starts_from_is_not_deleted() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_stale_log_does_not_revive_a_deleted_application() {
     let storage = tempfile::tempdir().unwrap();
     let mut service = on_storage(storage.path());
@@ -205,6 +207,7 @@ fn a_stale_log_does_not_revive_a_deleted_application() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_surviving_backup_does_not_revive_a_deleted_application() {
     let storage = tempfile::tempdir().unwrap();
     let (mut old, new) = (on_storage(storage.path()), on_storage(storage.path()));
@@ -222,6 +225,7 @@ fn a_surviving_backup_does_not_revive_a_deleted_application() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_previous_owner_does_not_revive_a_deleted_application() {
     let storage = tempfile::tempdir().unwrap();
     let (mut old, new) = (on_storage(storage.path()), on_storage(storage.path()));

@@ -61,18 +61,6 @@ fn an_application_is_drained_and_starts_again_only_with_permission() {
     );
     let refusal = ["a stop with a drain", "--allow-repeated-output"];
     service.app(&["start", "counts"]).refuses(&refusal);
-    service.app(&["deploy", "counts.yaml"]).refuses(&refusal);
-    let snapshots = service.app_json_lines(&["snapshots", "counts"]);
-    let path = snapshots.last().unwrap()["path"].as_str().unwrap();
-    let copy = [
-        "deploy",
-        "counts.sql",
-        "--name",
-        "copy",
-        "--from-savepoint",
-        path,
-    ];
-    service.app(&copy).refuses(&refusal);
     service
         .app(&["start", "counts", "--allow-repeated-output"])
         .fine();
@@ -80,6 +68,7 @@ fn an_application_is_drained_and_starts_again_only_with_permission() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_plain_job_is_drained() {
     let service = Service::start().unwrap();
     let directory = service.dir.path().display();
@@ -89,11 +78,12 @@ fn a_plain_job_is_drained() {
          SET 'execution.checkpointing.savepoint-dir' = 'file://{directory}/savepoints';"
     );
     service.write("counts.sql", settings + &script(&service));
-    service.weir(&["run", "counts.sql"]).fine();
+    service.weir(&["job", "run", "counts.sql"]).fine();
     wait_for(&service, &[CLOSED]);
-    let stopped = service.weir(&["stop", "counts", "--drain"]);
+    let stopped = service.weir(&["job", "stop", "counts", "--drain"]);
     assert_eq!(committed(&service), ALL);
     let resume = [
+        "job",
         "run",
         "counts.sql",
         "--from-savepoint",

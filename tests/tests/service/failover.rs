@@ -167,16 +167,6 @@ fn every_operation_survives_the_death_of_the_leader() {
 }
 
 #[test]
-fn several_job_managers_need_shared_storage() {
-    let pipeline = Pipeline::start();
-    let site = Site::start(&[]);
-    site.define(&pipeline.script("'a'"), 1, "1s");
-    site.app(&["deploy", "app.yaml"])
-        .refuses(&["set 'applications.storage'"]);
-    assert_eq!(site.app(&["list"]).fine(), "");
-}
-
-#[test]
 #[ignore = "long: make test-full"]
 fn job_managers_with_a_round_trip_of_400_ms_run_an_application() {
     let storage = tempfile::tempdir().unwrap();

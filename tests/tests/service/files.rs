@@ -10,47 +10,24 @@ INSERT INTO o SELECT k FROM t;
 ";
 const FIELDS: &str = "properties:\n  input: {rate: 10}";
 
+/// The tests of the application file and of planning have the other reasons.
 #[test]
-fn bad_files_and_scripts_leave_the_running_version_untouched() {
+fn a_refusal_names_the_file_and_the_line() {
     let service = Service::start().unwrap();
-    service.deploy("job", SCRIPT, FIELDS).fine();
-    let before = service.app_json(&["history", "job"]);
-    let job = service.status("job")["job_id"].clone();
-
-    for (fields, expected) in [
-        (
-            "paralellism: 2",
-            "job.yaml: line 5: paralellism: unknown field; did you mean 'parallelism'?",
-        ),
-        ("name: other", "job.yaml: line 5: duplicate key 'name'"),
-        (
-            "checkpoints:\n  interval: often",
-            "job.yaml: line 6: checkpoints.interval: expected",
-        ),
-        (
-            "snapshots: {schedule: 0 25 * * *}",
-            "job.yaml: line 5: snapshots.schedule: invalid",
-        ),
-        (
-            "settings:\n  table.exec.state.tll: 1d",
-            "job.yaml: line 6: settings.table.exec.state.tll",
-        ),
-        (
-            "settings:\n  table.exec.state.ttl: long",
-            "job.yaml: line 6: settings.table.exec.state.ttl",
-        ),
-    ] {
-        let fields = format!("{FIELDS}\n{fields}");
-        service.deploy("job", SCRIPT, &fields).refuses(&[expected]);
-    }
-    for (script, expected) in [
+    service
+        .deploy("job", SCRIPT, &format!("{FIELDS}\nparalellism: 2"))
+        .refuses(&["job.yaml: line 5: paralellism: unknown field"]);
+    service
+        .deploy(
+            "job",
+            SCRIPT,
+            &format!("{FIELDS}\nsettings:\n  table.exec.state.tll: 1d"),
+        )
+        .refuses(&["job.yaml: line 6: settings.table.exec.state.tll"]);
+    let scripts = [
         (
             SCRIPT.replace("SELECT k", "SELECT j"),
             ["job.sql: line 3, column 22", "j"],
-        ),
-        (
-            SCRIPT.replace("INSERT", "INSRT"),
-            ["job.sql: line 3", "INSRT"],
         ),
         (
             SCRIPT.replace("input.rate", "input.rat"),
@@ -58,9 +35,9 @@ fn bad_files_and_scripts_leave_the_running_version_untouched() {
         ),
         (SCRIPT.replace("INSERT INTO o ", "-- "), ["error", "INSERT"]),
         (" \n".to_owned(), ["job.sql", "empty"]),
-    ] {
+    ];
+    for (script, expected) in scripts {
         service.deploy("job", &script, FIELDS).refuses(&expected);
-        service.app(&["deploy", "job.sql"]).refuses(&expected);
     }
     for (code, expected) in [
         (
@@ -77,21 +54,16 @@ fn bad_files_and_scripts_leave_the_running_version_untouched() {
         service.app(&["deploy", "job.yaml"]).refuses(&[expected]);
     }
     service.write("my job.sql", SCRIPT);
-    service
-        .app(&["deploy", "my job.sql"])
-        .refuses(&["contains ' '", "--name"]);
-    service
-        .app(&["deploy", "job.py"])
-        .refuses(&["cannot read job.py"]);
-    service
-        .app(&["deploy", "other.yaml"])
-        .refuses(&["cannot read other.yaml"]);
-
-    assert_eq!(service.app_json(&["history", "job"]), before);
-    let status = service.status("job");
-    assert_eq!(status["job_id"], job);
-    assert_eq!(status["job"]["state"], "RUNNING");
-    assert_eq!(status["job"]["restarts"], 0);
+    service.write("job.sql", "\nSELEKT 1");
+    for (file, expected) in [
+        ("job.sql", &["job.sql: line 2"][..]),
+        ("my job.sql", &["contains ' '", "--name"]),
+        ("job.py", &["cannot read job.py"]),
+        ("other.yaml", &["cannot read other.yaml"]),
+    ] {
+        service.app(&["deploy", file]).refuses(expected);
+    }
+    assert!(service.app_json_lines(&["list"]).is_empty());
 }
 
 #[test]

@@ -13,6 +13,8 @@ use weir_tests::metrics::{scrape, values_with};
 use weir_tests::service::{Service, TIMEOUT};
 use weir_tests::services::SharedKafka;
 
+use super::QUICK;
+
 const NUMBERS: &str =
     "CREATE TABLE numbers (n BIGINT) WITH ('connector' = 'datagen', 'rows-per-second' = '50',
     'fields.n.kind' = 'sequence', 'fields.n.start' = '1', 'fields.n.end' = '1000000');";
@@ -73,6 +75,7 @@ fn expect_series(service: &Service, name: &str, labels: &[&str], expected: &[f64
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn failing_sinks_and_checkpoints_are_reported_until_they_recover() {
     let service = Service::start().unwrap();
     let output = service.write("output", "a file where a directory is needed");
@@ -207,12 +210,8 @@ fn a_slow_sink_and_an_empty_partition_are_named() {
 }
 
 #[test]
-fn capacity_failure_and_deletion_show_in_health_and_metrics() {
-    let conf = [
-        ("provisioner.max_task_managers", "1"),
-        ("taskmanager.slots", "1"),
-    ];
-    let service = Service::with_conf(&conf).unwrap();
+fn a_healthy_application_has_metrics_until_it_is_deleted() {
+    let service = Service::with_conf(&QUICK).unwrap();
     service.deploy("first", &discard(), "").fine();
     let job = expect_healthy(&service, "first")["job_id"].clone();
     service.app(&["snapshot", "first"]).fine();
@@ -227,7 +226,19 @@ fn capacity_failure_and_deletion_show_in_health_and_metrics() {
         expect_series(&service, name, &labels, &[1.0]);
     }
     assert!(scrape(&service.http).contains("weir_application_snapshot_age_seconds{"));
+    service.app(&["delete", "first"]).fine();
+    expect_series(&service, "weir_application", &[first], &[]);
+}
 
+#[test]
+#[ignore = "long: make test-full"]
+fn a_shortage_a_failure_and_a_stop_show_in_the_health() {
+    let conf = [
+        ("provisioner.max_task_managers", "1"),
+        ("taskmanager.slots", "1"),
+    ];
+    let service = Service::with_conf(&conf).unwrap();
+    service.deploy("first", &discard(), "").fine();
     let failing = discard().replace("SELECT n", "SELECT n / (n - 100)");
     deploy_without_waiting(&service, "second", &failing, &[]);
     let limit = "provisioner.max_task_managers";
@@ -248,10 +259,10 @@ fn capacity_failure_and_deletion_show_in_health_and_metrics() {
         "stopped",
         "weir app start second",
     );
-    expect_series(&service, "weir_application", &[first], &[]);
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_monitored_directory_lags_by_the_age_of_its_oldest_unread_file() {
     let service = Service::start().unwrap();
     service.write("input/a.csv", "1\n".repeat(200_000));

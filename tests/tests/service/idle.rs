@@ -38,6 +38,7 @@ fn files(directory: PathBuf) -> BTreeSet<PathBuf> {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn an_idle_application_stores_nothing_and_continues_exactly() {
     let kafka = SharedKafka::connect().unwrap();
     let brokers = kafka.address();

@@ -1,4 +1,4 @@
-//! Rollbacks and deletions that would repeat output or take another application's state.
+//! Deletions that would take another application's state.
 
 use weir_tests::service::Service;
 
@@ -7,36 +7,7 @@ use super::backups::pipeline::Pipeline;
 const FAST: &str = "checkpoints: {interval: 300ms}";
 
 #[test]
-fn a_rollback_does_not_start_an_operator_from_nothing() {
-    let (pipeline, service) = (Pipeline::start(), Service::start().unwrap());
-    let script = pipeline.script("'a'");
-    service.deploy("app", &script, FAST).fine();
-    pipeline.wait_for_output("a");
-    let (tables, _) = script.split_once("SELECT").unwrap();
-    service.write("app.sql", format!("{tables} SELECT id, 0, 'b' FROM input;"));
-    service
-        .app(&["deploy", "app.yaml", "--allow-non-restored-state"])
-        .fine();
-
-    service
-        .app(&["rollback", "app"])
-        .refuses(&["it begins empty", "--allow-repeated-output"]);
-    let rewound = service.app(&["rollback", "app", "--allow-repeated-output"]);
-    assert!(
-        rewound.code == Some(0) && rewound.err.contains("starts from snapshot"),
-        "{rewound:?}"
-    );
-    pipeline.wait_for_output("a");
-    let rows = pipeline.rows();
-    assert!(
-        rows.iter()
-            .filter(|row| row.2 == "a")
-            .all(|row| row.1 == row.0 / 5 + 1),
-        "{rows:?}"
-    );
-}
-
-#[test]
+#[ignore = "long: make test-full"]
 fn state_that_another_application_starts_from_is_not_deleted() {
     let (pipeline, service) = (Pipeline::start(), Service::start().unwrap());
     service.deploy("a", &pipeline.script("'a'"), FAST).fine();

@@ -11,4 +11,3 @@ mod namespaces;
 mod obstacles;
 mod recovery;
 mod release;
-mod upgrade;

@@ -5,12 +5,13 @@ mod ledger;
 
 use weir_tests::service::Service;
 
+use crate::service::quick_service;
 use ledger::{Ledger, script};
 
 #[test]
 fn output_is_exact_through_the_whole_life_cycle() {
     let mut ledger = Ledger::start();
-    let mut service = Service::start().unwrap();
+    let mut service = quick_service();
     let (first, second) = (script("'a'", "account"), script("'b'", "account"));
 
     let deployed = service.deploy("ledger", &first, &ledger.fields(1));
@@ -55,6 +56,7 @@ fn output_is_exact_through_the_whole_life_cycle() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn an_update_that_fails_at_run_time_is_rolled_back() {
     let mut ledger = Ledger::start();
     let service = Service::with_conf(&[("applications.rollback_window_ms", "60 s")]).unwrap();
@@ -67,7 +69,7 @@ fn an_update_that_fails_at_run_time_is_rolled_back() {
     // It writes some rows before it meets a payment that it cannot convert.
     let faulty = "CAST(CAST(IF(MOD(id, 50) = 0, 'not a number', '1') AS INT) AS STRING)";
     // However slow the machine is, the failure comes before the first checkpoint.
-    let fields = fields.replace("500ms", "60s");
+    let fields = fields.replace("250ms", "60s");
     let update = service.deploy("ledger", &script(faulty, "account"), &fields);
     update.refuses(&["rolled back to version 1", "not a number"]);
     let status = service.wait_until_running("ledger").unwrap();

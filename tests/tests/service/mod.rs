@@ -28,3 +28,15 @@ mod serve;
 mod standalone;
 mod updates;
 mod versions;
+
+use weir_tests::service::Service;
+
+/// An updated job takes its first checkpoint at once, and its metrics arrive early.
+pub const QUICK: [(&str, &str); 2] = [
+    ("applications.rollback_window_ms", "0"),
+    ("jobmanager.heartbeat_interval_ms", "100"),
+];
+
+fn quick_service() -> Service {
+    Service::with_conf(&QUICK).unwrap()
+}

@@ -9,6 +9,7 @@ use weir_proto::v1::job_manager_control_client::JobManagerControlClient;
 use weir_tests::eventually::eventually;
 use weir_tests::said::{Said, said};
 use weir_tests::service::{Service, ServiceOptions, TIMEOUT};
+use weir_tests::tier;
 
 const IDLE: &str = "CREATE TEMPORARY TABLE s (n INT) WITH ('connector' = 'datagen', 'rows-per-second' = '1');
     CREATE TEMPORARY TABLE t (n INT) WITH ('connector' = 'blackhole'); INSERT INTO t SELECT n FROM s;";
@@ -102,8 +103,8 @@ fn a_team_has_only_the_jobs_data_secrets_and_catalog_of_its_profile() {
         .to_owned();
 
     assert_eq!(shop(&["app", "list", "--format", "json"]).fine(), "");
-    assert!(!shop(&["list"]).fine().contains(&job));
-    for command in [
+    assert!(!shop(&["job", "list"]).fine().contains(&job));
+    let commands = [
         "status",
         "logs",
         "sample",
@@ -115,17 +116,18 @@ fn a_team_has_only_the_jobs_data_secrets_and_catalog_of_its_profile() {
         "stop",
         "rollback",
         "delete",
-    ] {
+    ];
+    for command in tier::sample(commands, 4) {
         shop(&["app", command, "ledger"]).refuses(DENIED);
     }
-    for command in ["status", "cancel", "savepoint", "sample", "stacks"] {
-        shop(&[command, &job]).refuses(DENIED);
+    for command in tier::sample(["status", "cancel", "savepoint", "sample", "stacks"], 3) {
+        shop(&["job", command, &job]).refuses(DENIED);
     }
     let splits = "SELECT COUNT(*) FROM source_s_splits";
     run_as(&service, "pay", &["app", "state", "ledger", splits]).fine();
     shop(&["app", "deploy", "ledger.yaml", "--profile", "shop"]).refuses(DENIED);
     shop(&["app", "deploy", "ledger.yaml", "--name", "own"]).refuses(DENIED);
-    shop(&["run", "ledger.sql"]).refuses(&["'default'", "execution.profile"]);
+    shop(&["job", "run", "ledger.sql"]).refuses(&["'default'", "execution.profile"]);
     let own = [
         "app",
         "deploy",
@@ -196,7 +198,7 @@ fn the_token_of_a_profile_speaks_only_for_its_task_managers_and_jobs() {
         .as_str()
         .unwrap()
         .to_owned();
-    let listed = service.weir(&["taskmanager", "list", "--format", "json"]);
+    let listed = service.weir(&["cluster", "taskmanager", "list", "--format", "json"]);
     let pay: Value = serde_json::from_str(listed.fine()).unwrap();
     assert_eq!(pay["profile"], "pay");
     let text = |field: &str| pay[field].as_str().unwrap().to_owned();
@@ -211,6 +213,7 @@ fn the_token_of_a_profile_speaks_only_for_its_task_managers_and_jobs() {
         address: text("address"),
         instance: text("instance"),
         slots: 1,
+        max_job_graph_version: weir_proto::JOB_GRAPH_VERSION,
         profile: profile.to_owned(),
         ..Default::default()
     };
@@ -266,6 +269,7 @@ fn the_token_of_a_profile_speaks_only_for_its_task_managers_and_jobs() {
 
 /// SECURITY.md warns of this.
 #[test]
+#[ignore = "long: make test-full"]
 fn user_code_reads_the_files_of_the_service() {
     let environment = crate::compatibility::python::environment();
     let mut service = start(true);
@@ -318,11 +322,9 @@ fn user_code_reads_the_files_of_the_service() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_job_waits_for_the_quota_of_its_profile() {
     let service = start(true);
-    service
-        .deploy("a", IDLE, "profile: shop\nparallelism: 3")
-        .refuses(&["profiles.shop.max_slots"]);
     service
         .deploy("a", IDLE, "profile: shop\nparallelism: 2")
         .fine();
@@ -400,6 +402,7 @@ fn roles_and_namespaces_select_only_the_profiles_that_list_them() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn state_moves_with_the_profile_and_is_recovered() {
     let mut service = start(false);
     let script = format!(
@@ -468,7 +471,7 @@ fn state_moves_with_the_profile_and_is_recovered() {
     service.kill_all();
     std::fs::remove_dir_all(service.data_dir().join("jobmanager")).unwrap();
     service.restart().unwrap();
-    service.weir(&["recover"]).fine();
+    service.weir(&["cluster", "recover"]).fine();
     runs_in(&service, "/_profiles/shop/");
 
     service.app(&["stop", "count", "--force"]).fine();

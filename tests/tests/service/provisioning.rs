@@ -26,7 +26,14 @@ fn eager_service(more: &[(&str, &str)]) -> anyhow::Result<Service> {
 fn start_by_hand(service: &Service, conf: &str) -> anyhow::Result<Process> {
     let mut command = weir();
     let job_managers = format!("taskmanager.jobmanagers=[\"{}\"]", service.grpc);
-    command.args(["taskmanager", "--conf", &job_managers, "--conf", conf]);
+    command.args([
+        "cluster",
+        "taskmanager",
+        "--conf",
+        &job_managers,
+        "--conf",
+        conf,
+    ]);
     Process::start(
         command.current_dir(service.dir.path()),
         &service.path("manual.log"),
@@ -38,7 +45,8 @@ fn a_rescale_adds_and_removes_task_managers_within_the_limit() -> anyhow::Result
     let service = eager_service(&[("provisioner.max_task_managers", "3")])?;
     let id = run_job(&service, IDLE, 1);
     wait_for_job(&service, &id, |_| true);
-    let rescale = |parallelism| service.weir(&["rescale", &id, "--parallelism", parallelism]);
+    let rescale =
+        |parallelism| service.weir(&["job", "rescale", &id, "--parallelism", parallelism]);
     rescale("7").refuses(&["needs 7 slots", "only 6", "provisioner.max_task_managers"]);
     wait_for_children(&service, 1);
     rescale("5").fine();
@@ -47,7 +55,7 @@ fn a_rescale_adds_and_removes_task_managers_within_the_limit() -> anyhow::Result
     wait_for_children(&service, 1);
     assert_eq!(wait_for_job(&service, &id, |_| true)["restarts"], 0);
 
-    service.weir(&["cancel", &id]).fine();
+    service.weir(&["job", "cancel", &id]).fine();
     wait_for_children(&service, 0);
     let root = service.data_dir().join("taskmanager/provisioned");
     eventually("the data directories are deleted", TIMEOUT, || {
@@ -57,6 +65,7 @@ fn a_rescale_adds_and_removes_task_managers_within_the_limit() -> anyhow::Result
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn underused_task_managers_are_consolidated_without_a_restart() -> anyhow::Result<()> {
     let service = eager_service(&[])?;
     let outputs = ["a", "b"].map(|name| service.path(name));
@@ -67,7 +76,7 @@ fn underused_task_managers_are_consolidated_without_a_restart() -> anyhow::Resul
         id
     });
     wait_for_children(&service, 2);
-    service.weir(&["cancel", &ids[1]]).fine();
+    service.weir(&["job", "cancel", &ids[1]]).fine();
     wait_for_children(&service, 1);
     for (id, output) in [&ids[0], &ids[2]].into_iter().zip(&outputs) {
         assert_counts_on(output);
@@ -77,6 +86,7 @@ fn underused_task_managers_are_consolidated_without_a_restart() -> anyhow::Resul
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_terminated_a_crashed_and_a_hung_task_manager_are_replaced() -> anyhow::Result<()> {
     let service = eager_service(&[("provisioner.unresponsive_timeout_ms", "500")])?;
     let output = service.path("out");
@@ -99,6 +109,7 @@ fn a_terminated_a_crashed_and_a_hung_task_manager_are_replaced() -> anyhow::Resu
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_task_manager_started_by_hand_is_used_first_and_never_stopped() -> anyhow::Result<()> {
     let service = eager_service(&[])?;
     let mut stranger = start_by_hand(&service, "taskmanager.instance=unknown")?;
@@ -117,7 +128,7 @@ fn a_task_manager_started_by_hand_is_used_first_and_never_stopped() -> anyhow::R
         id
     });
     for id in ids {
-        service.weir(&["cancel", &id]).fine();
+        service.weir(&["job", "cancel", &id]).fine();
     }
     wait_for_children(&service, 0);
     assert!(manual.is_running() && task_managers(&service).iter().any(is_manual));
@@ -125,6 +136,7 @@ fn a_task_manager_started_by_hand_is_used_first_and_never_stopped() -> anyhow::R
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_waiting_application_does_not_displace_a_running_one() -> anyhow::Result<()> {
     let service = eager_service(&[("provisioner.max_task_managers", "1")])?;
     let fields = "parallelism: 2\ncheckpoints: {interval: 200ms}";
@@ -152,6 +164,7 @@ fn a_waiting_application_does_not_displace_a_running_one() -> anyhow::Result<()>
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn health_says_why_task_managers_do_not_start() -> anyhow::Result<()> {
     let service = eager_service(&[])?;
     // A file in place of the first task manager's data directory.
@@ -171,6 +184,7 @@ fn health_says_why_task_managers_do_not_start() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_new_leader_adopts_the_children_of_the_old_one() -> anyhow::Result<()> {
     let data = tempfile::tempdir()?;
     let conf = [

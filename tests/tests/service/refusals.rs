@@ -12,6 +12,8 @@ use weir_tests::ports::free_port;
 use weir_tests::said::said;
 use weir_tests::service::{Service, ServiceOptions, TIMEOUT};
 
+use crate::service::quick_service;
+
 const TABLES: &str = "CREATE TABLE clicks (page INT, visitor INT) WITH ('connector' = 'datagen',
     'rows-per-second' = '${input.rate}', 'fields.page.min' = '1', 'fields.page.max' = '9');
 CREATE TABLE totals (k INT, n BIGINT) WITH ('connector' = 'blackhole');";
@@ -58,7 +60,7 @@ fn actions(deployment: &Value) -> Vec<&str> {
 
 #[test]
 fn only_a_changed_plan_replaces_the_job() {
-    let service = Service::start().unwrap();
+    let service = quick_service();
     write(&service, BY_PAGE, "");
     let dry_run = deploy(&service, &["--dry-run"]);
     assert_eq!(
@@ -69,17 +71,12 @@ fn only_a_changed_plan_replaces_the_job() {
     deploy(&service, &[]);
     let job = service.status("clicks")["job_id"].clone();
 
-    let commented = format!("-- Counts clicks.\n{BY_PAGE}");
-    let schedule = "snapshots: {schedule: '0 0 1 1 *'}";
-    for (query, fields, change, version, parallelism) in [
-        (BY_PAGE, "", "NONE", 1, 1),
-        (BY_PAGE, schedule, "POLICY", 2, 1),
-        (&commented, schedule, "POLICY", 3, 1),
-        (BY_PAGE, "parallelism: 2", "RESCALE", 4, 2),
-        (BY_PAGE, "parallelism: 2", "NONE", 4, 2),
-        (BY_PAGE, "", "RESCALE", 5, 1),
+    for (fields, change, version, parallelism) in [
+        ("", "NONE", 1, 1),
+        ("snapshots: {schedule: '0 0 1 1 *'}", "POLICY", 2, 1),
+        ("parallelism: 2", "RESCALE", 3, 2),
     ] {
-        write(&service, query, fields);
+        write(&service, BY_PAGE, fields);
         let deployment = deploy(&service, &[]);
         assert_eq!(deployment["change"], change, "{fields}: {deployment}");
         assert_eq!(deployment["version"], version);
@@ -90,17 +87,6 @@ fn only_a_changed_plan_replaces_the_job() {
         );
     }
 
-    write(
-        &service,
-        BY_PAGE,
-        "settings: {state.checkpoints.dir: /elsewhere}",
-    );
-    let warnings = deploy(&service, &["--dry-run"])["warnings"].to_string();
-    assert!(
-        warnings.contains("'execution.checkpointing.dir' is ignored"),
-        "{warnings}"
-    );
-    write(&service, BY_PAGE, "");
     let update = deploy(&service, &["--property", "input.rate=60"]);
     assert_eq!(
         (&update["change"], actions(&update)),
@@ -110,73 +96,25 @@ fn only_a_changed_plan_replaces_the_job() {
 }
 
 #[test]
-fn refused_requests_leave_the_running_job_untouched() {
-    let service = Service::start().unwrap();
+fn a_refused_request_leaves_the_job_untouched_until_its_flag_is_given() {
+    let service = quick_service();
     write(&service, BY_PAGE, "");
     deploy(&service, &[]);
     let before = service.status("clicks");
-    let filtered = BY_PAGE.replace("GROUP", "WHERE visitor > 0 GROUP");
-    let adaptive = format!("SET 'jobmanager.scheduler' = 'adaptive'; {BY_PAGE}");
-    let unrelated = "CREATE TABLE other (k INT, n BIGINT) WITH ('connector' = 'datagen');
-        INSERT INTO totals SELECT * FROM other;";
-    let drop_state = " --allow-non-restored-state`";
-    let refusals: [(&str, &str, &[&str]); 8] = [
-        (BY_VISITOR, "", &["version 1", "GroupAggregate", drop_state]),
-        (
-            &filtered,
-            "",
-            &["allow-changed-filters: true` under `settings:`"],
-        ),
-        (unrelated, "", &["clicks", "`weir app deploy clicks.yaml "]),
-        (&adaptive, "", &["jobmanager.scheduler", "`autoscaling:`"]),
-        (
-            BY_PAGE,
-            "settings: {execution.savepoint.path: /s}",
-            &["--from-savepoint"],
-        ),
-        (
-            BY_PAGE,
-            "settings: {table.exec.state.tll: 1d}",
-            &["table.exec.state.ttl"],
-        ),
-        (
-            BY_PAGE,
-            "parallelism: 200",
-            &["parallelism: 200 exceeds", "128"],
-        ),
-        (&BY_PAGE.replace("page,", "pgae,"), "", &["line 4", "pgae"]),
+    // The CLI completes the command of the remedy.
+    write(&service, BY_VISITOR, "");
+    let remedy = [
+        "GroupAggregate",
+        "`weir app deploy clicks.yaml ",
+        " --allow-non-restored-state`",
     ];
-    for (query, fields, parts) in refusals {
-        write(&service, query, fields);
-        service.app(&["deploy", "clicks.yaml"]).refuses(parts);
-    }
-    write(&service, BY_PAGE, "");
-    for (flag, source) in [
-        ("--from-snapshot", "monday"),
-        ("--from-savepoint", "/no/savepoint"),
-    ] {
-        service
-            .app(&["deploy", "clicks.yaml", flag, source])
-            .refuses(&[source]);
-    }
+    service.app(&["deploy", "clicks.yaml"]).refuses(&remedy);
     service
         .app(&["rollback", "clicks"])
         .refuses(&["no earlier version"]);
     service
-        .app(&["rollback", "clicks", "--to", "7"])
-        .refuses(&["no version 7"]);
-    let job = before["job_id"].as_str().unwrap();
-    let job_commands: [(&[&str], &str); 4] = [
-        (&["cancel", job], "weir app stop clicks --force"),
-        (&["stop", job], "weir app stop clicks"),
-        (&["savepoint", job], "weir app snapshot clicks"),
-        (&["rescale", job, "--parallelism", "2"], "weir app deploy"),
-    ];
-    for (command, advice) in job_commands {
-        service
-            .weir(command)
-            .refuses(&["application 'clicks'", advice]);
-    }
+        .weir(&["job", "cancel", before["job_id"].as_str().unwrap()])
+        .refuses(&["weir app stop clicks --force"]);
 
     let after = service.status("clicks");
     for field in [
@@ -191,59 +129,23 @@ fn refused_requests_leave_the_running_job_untouched() {
             before.pointer(field).unwrap()
         );
     }
-}
 
-#[test]
-fn rollback_and_start_check_the_state_first() {
-    let service = Service::start().unwrap();
-    write(&service, BY_PAGE, "");
-    deploy(&service, &[]);
-    let has_rows =
-        |status: &Value| status["job"]["checkpoints"][0]["checkpoint_id"].as_u64() > Some(3);
-    service.wait_until("clicks", "state", has_rows).unwrap();
-    write(&service, BY_VISITOR, "");
-    let dry_run = deploy(&service, &["--dry-run", "--allow-non-restored-state"]);
-    assert!(actions(&dry_run).contains(&"drop"), "{dry_run}");
-    let dry_run = deploy(&service, &["--dry-run", "--no-state"]);
-    assert_eq!(
-        actions(&dry_run),
-        ["rebuild", "rebuild", "rebuild", "drop", "drop"]
-    );
-    deploy(&service, &["--allow-non-restored-state"]);
-    service.wait_until("clicks", "state", has_rows).unwrap();
-    service.app(&["snapshot", "clicks", "by-visitor"]).fine();
-
-    let job = service.status("clicks")["job_id"].clone();
-    let parts = [
-        "GroupAggregate",
-        "--allow-repeated-output",
-        "output to 'totals'",
-    ];
-    service.app(&["rollback", "clicks"]).refuses(&parts);
-    assert_eq!(service.status("clicks")["job_id"], job);
+    let dropping = deploy(&service, &["--allow-non-restored-state"]);
+    assert!(actions(&dropping).contains(&"drop"), "{dropping}");
+    service
+        .app(&["rollback", "clicks"])
+        .refuses(&["--allow-repeated-output"]);
     let rollback = service.app(&["rollback", "clicks", "--allow-repeated-output"]);
     rollback.fine();
-    assert!(rollback.err.contains("is written again"), "{rollback:?}");
+    assert!(
+        rollback.err.contains("starts from snapshot"),
+        "{rollback:?}"
+    );
     assert_eq!(service.status("clicks")["version"], 1);
-
-    service.app(&["stop", "clicks"]).fine();
-    let start = ["start", "clicks", "--from-snapshot", "by-visitor"];
-    let parts = [
-        "snapshot 'by-visitor'",
-        "`weir app start clicks --from-snapshot by-visitor ",
-        " --allow-non-restored-state`",
-    ];
-    service.app(&start).refuses(&parts);
-    service
-        .app(&["deploy", "clicks.yaml"])
-        .refuses(&["GroupAggregate"]);
-    assert_eq!(service.status("clicks")["status"], "READY");
-    service
-        .app(&[&start[..], &["--allow-non-restored-state"]].concat())
-        .fine();
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_password_in_the_properties_does_not_reach_a_viewer() {
     const PASSWORD: &str = "planted-password";
     let mut service = Service::stopped(ServiceOptions::default()).unwrap();

@@ -4,6 +4,8 @@ use serde_json::Value;
 use weir_tests::eventually::eventually;
 use weir_tests::service::{Service, TIMEOUT};
 
+use crate::service::quick_service;
+
 fn publish(service: &Service, name: &str, records: &str) {
     let hidden = service.write("in/.next", records);
     std::fs::rename(hidden, service.path("in").join(name)).unwrap();
@@ -33,8 +35,9 @@ fn await_total(service: &Service, total: u32) {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn windows_fire_again_after_a_reset_of_event_time() {
-    let service = Service::start().unwrap();
+    let service = quick_service();
     publish(
         &service,
         "1.csv",
@@ -67,7 +70,7 @@ fn windows_fire_again_after_a_reset_of_event_time() {
 
 #[test]
 fn two_bad_records_are_skipped_and_the_sum_continues() {
-    let service = Service::start().unwrap();
+    let service = quick_service();
     publish(&service, "1.csv", "100\n");
     deploy(&service, "amount INT", "SELECT SUM(amount) FROM orders");
     await_total(&service, 100);

@@ -12,6 +12,7 @@ use weir_tests::ports::free_port;
 use weir_tests::said::{Said, said};
 use weir_tests::service::{Service, ServiceOptions, TIMEOUT};
 use weir_tests::services;
+use weir_tests::tier;
 use weir_tests::tls::write_certificates;
 
 /// Part of every planted secret. No escaping changes it.
@@ -88,6 +89,7 @@ fn start(volume: &Path, log_format: &str, environment: &[(&str, &str)]) -> Servi
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn an_application_connects_with_a_rotated_secret_and_never_stores_it() {
     let postgres = services::Service::postgres("secrets").unwrap();
     let setup = format!(
@@ -174,7 +176,7 @@ fn errors_that_quote_an_option_show_the_reference() {
         .replace("${secret:wrong}", "weirtest")
         .replace("'t'", "'${secret:word}'");
     let mut answers = Vec::new();
-    for (options, expected) in [
+    let cases = [
         // The server repeats the user name.
         (
             jdbc(&server, "${secret:wrong}"),
@@ -190,7 +192,11 @@ fn errors_that_quote_an_option_show_the_reference() {
             jdbc(&closed, "${secret:../wrong}"),
             "invalid secret name '../wrong'",
         ),
-    ] {
+    ];
+    for (options, expected) in cases
+        .into_iter()
+        .take(if tier::is_full() { usize::MAX } else { 2 })
+    {
         let script = format!(
             "DROP TABLE IF EXISTS t; CREATE TABLE t (a INT) WITH ({options});
              SHOW CREATE TABLE t; EXPLAIN SELECT * FROM t; SELECT * FROM t"
@@ -199,7 +205,7 @@ fn errors_that_quote_an_option_show_the_reference() {
         answer.refuses(&[expected]);
         answers.push(answer);
     }
-    answers.push(service.weir(&["list", "--format", "json"]));
+    answers.push(service.weir(&["job", "list", "--format", "json"]));
     assert!(service.log_text().contains("${secret:wrong}"));
     assert_no_leak(&service, &answers);
 }

@@ -41,7 +41,7 @@ fn a_plain_job_has_snapshot_directories_and_metrics_without_configuration() -> a
     let id = run_job(&service, IDLE, 2);
     wait_for_job(&service, &id, |_| true);
     assert!(service.log_text().contains(&next));
-    let savepoint = service.weir(&["savepoint", &id]);
+    let savepoint = service.weir(&["job", "savepoint", &id]);
     let data = service.data_dir().canonicalize()?;
     assert!(
         savepoint
@@ -159,6 +159,7 @@ fn ctrl_c_leaves_no_child_and_applications_resume_on_other_ports() -> anyhow::Re
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn after_kill_9_children_are_adopted_or_replaced() -> anyhow::Result<()> {
     let mut service = Service::with_conf(&[("provisioner.process.orphan_timeout_ms", "10 min")])?;
     let output = service.path("out");

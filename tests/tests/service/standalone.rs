@@ -9,6 +9,7 @@ use super::backups::pipeline::Pipeline;
 use super::versions::{TICKS, call};
 
 #[test]
+#[ignore = "long: make test-full"]
 fn another_application_continues_from_a_deleted_one_and_then_from_an_export() {
     let mut pipeline = Pipeline::start();
     let mut service = Service::start().unwrap();

@@ -213,35 +213,4 @@ fn describe(error: &ErrorKind) -> String {
 }
 
 #[cfg(test)]
-mod tests {
-    use serde_json::json;
-    use weir_common::config::Role;
-
-    use super::*;
-
-    #[test]
-    fn claims_match_whole_values() {
-        let claims = json!({
-            "sub": "a b", "groups": ["data", "ops"], "scope": "openid weir.read",
-            "realm_access": {"roles": ["admin"]}, "https://example.test/team": "shop",
-            "email": "a@example.test", "email_verified": false,
-        });
-        for (claim, value, expected) in [
-            ("groups", "ops", true),
-            ("groups", "op", false),
-            ("scope", "weir.read", true),
-            ("sub", "a", false),
-            ("realm_access.roles", "admin", true),
-            ("https://example.test/team", "shop", true),
-            ("email", "a@example.test", false),
-            ("absent", "", false),
-        ] {
-            let rule = Rule {
-                claim: claim.to_owned(),
-                value: value.to_owned(),
-                grant: Principal::new("", Role::Viewer),
-            };
-            assert_eq!(rule.matches(&claims), expected, "{claim} = {value}");
-        }
-    }
-}
+mod tests;

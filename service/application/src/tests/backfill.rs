@@ -1,6 +1,7 @@
 //! Backfills that succeed, fail or are interrupted, with a leader change at each step.
 
 use crate::reconcile::{Command, RecordExt as _, Refusal, was_interrupted};
+use weir_common::ids::PREVIOUS_VERSION_SUFFIX;
 use weir_proto::v1::application_operation::Status;
 use weir_proto::v1::operation_progress::Step;
 use weir_proto::v1::{ApplicationStatus, JobRecord, JobState, SinkContents};
@@ -58,6 +59,24 @@ fn a_failing_replay_leaves_the_job_running() {
                 assert_eq!((world.state().version, world.jobs.len()), (1, 1));
                 assert!(world.jobs[0].runs() && world.jobs[0].record.from_savepoint.is_empty());
             },
+        );
+    }
+}
+
+#[test]
+fn a_replay_that_fails_in_the_previous_version_names_the_remedy() {
+    for suffix in ["", PREVIOUS_VERSION_SUFFIX] {
+        let mut world = World::running(1);
+        let id = begin(&mut world, Step::Replay);
+        world.run_until(|world| world.jobs.len() == 2);
+        world.jobs[1].record.error = format!("Calc{suffix}: bad row");
+        world.jobs[1].record.set_state(JobState::Failed);
+        world.assert_consistent();
+        let error = &world.record().operation(id).unwrap().error;
+        let has_remedy = error.contains("deploy its correction without a backfill first");
+        assert!(
+            error.contains("bad row") && has_remedy != suffix.is_empty(),
+            "{error}"
         );
     }
 }

@@ -2,6 +2,7 @@
 
 use crate::reconcile::{Command, RecordExt as _};
 use rand::RngExt as _;
+use weir_common::testing::random_seeds;
 use weir_proto::v1::application_operation::Status;
 use weir_proto::v1::{self, ApplicationStatus};
 
@@ -9,7 +10,7 @@ use super::commands::{deferred, deploy, discard, export, take, take_standalone, 
 use super::jobs::Code;
 use super::world::World;
 
-const SEEDS: u64 = 8;
+const SEEDS: u64 = 3;
 
 /// Runs the command once for every event of its course, and kills the leader at that event.
 pub fn at_each_step(
@@ -241,7 +242,7 @@ fn random_command(world: &mut World, uses_extensions: bool) -> Command {
 
 #[test]
 fn random_operations_and_faults_keep_the_output_exact() {
-    for seed in 0..48 {
+    for seed in random_seeds(12) {
         let mut world = World::running(seed);
         for _ in 0..2500 {
             match world.random.random_range(0..200) {

@@ -334,10 +334,10 @@ impl World {
             } => return self.prepare(*version, *parallelism, profile, restore),
             Effect::BeginRound(round) => return self.begin_round(round),
             Effect::PrepareLedger(_) => {
-                return Outcome::Ledger(Some(v1::Ledger {
+                return Outcome::Ledger(v1::Ledger {
                     backfilled_ms: self.now_ms,
                     ..Default::default()
-                }));
+                });
             }
             Effect::FindUncommitted { .. } => return Outcome::Uncommitted(vec!["out".to_owned()]),
             Effect::Reserve { slots, .. } if *slots > self.slots => return pending,

@@ -389,7 +389,7 @@ fn a_decision_is_one_line_with_its_inputs() {
         "{line}"
     );
     for part in [
-        "objective 30 s",
+        "objective 30s",
         "backlog ",
         "input 1",
         "k/s, read 4.",

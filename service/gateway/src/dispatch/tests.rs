@@ -1,4 +1,8 @@
-//! Access checks on every route. The routes are read from the routers, so that a new one cannot be forgotten.
+//! Access checks on every route, and the limits on requests.
+//!
+//! The routes are read from the routers, so that a new one cannot be forgotten.
+
+mod limits;
 
 use std::sync::Arc;
 

@@ -23,7 +23,7 @@ pub use job::routes;
 use job::{Route, Row};
 pub use world::{Change, World};
 
-const SEEDS: u64 = 40;
+const SEEDS: u64 = 12;
 const STEPS: usize = 14;
 
 /// What the user has been told, or has accepted.

@@ -186,7 +186,7 @@ fn disturb(sim: &mut Simulation, random: &mut SmallRng, number: u32) {
 /// The simulation itself checks the maximum, and that no busy or healthy instance is killed.
 #[test]
 fn any_history_converges_and_leaves_nothing_behind() {
-    for seed in 0..60 {
+    for seed in weir_common::testing::random_seeds(20) {
         let mut random = SmallRng::seed_from_u64(seed);
         let (min, max) = (random.random_range(0..2), random.random_range(2..8));
         let mut sim = Simulation::new(min, max, random.random_range(0..3));

@@ -163,7 +163,12 @@ fn a_job_manager_refuses_an_unusable_gateway_configuration() -> anyhow::Result<(
     let running = Gateway::start()?;
     let refuses = |arguments: &[&str], parts: &[&str]| {
         let mut command = weir();
-        command.args(["jobmanager", "--conf", "jobmanager.bind=\"127.0.0.1:0\""]);
+        command.args([
+            "cluster",
+            "jobmanager",
+            "--conf",
+            "jobmanager.bind=\"127.0.0.1:0\"",
+        ]);
         said(command.args(arguments).current_dir(running.dir.path())).refuses(parts);
     };
     refuses(

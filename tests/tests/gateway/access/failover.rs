@@ -58,6 +58,7 @@ fn start(slots: u32) -> anyhow::Result<(tempfile::TempDir, Cluster)> {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn every_protocol_waits_for_a_new_leader() -> anyhow::Result<()> {
     let (_dir, mut cluster) = start(1)?;
     let leader = cluster.leader()?;
@@ -83,6 +84,7 @@ fn every_protocol_waits_for_a_new_leader() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_stop_that_loses_its_leader_succeeds_once_for_the_cli_and_the_gateway() -> anyhow::Result<()> {
     const SCRIPT: &str =
         "CREATE TABLE ticks (n INT) WITH ('connector' = 'datagen', 'rows-per-second' = '10');

@@ -20,6 +20,7 @@ fn call(gateway: &Gateway, method: &str, request: &Value) -> Value {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn the_history_of_an_application_continues_across_its_jobs() {
     let gateway = Gateway::start().unwrap();
     let history = |subject: &Value| call(&gateway, "MonitorService/GetMetricHistory", subject);
@@ -49,12 +50,12 @@ fn the_history_of_an_application_continues_across_its_jobs() {
 }
 
 #[test]
-#[ignore = "long: make test-full"]
 fn the_history_has_the_autoscalers_decisions() {
     let gateway = Gateway::with_conf(&[
-        ("autoscaler.window_ms", "3 s"),
-        ("autoscaler.stabilization_ms", "1 s"),
-        ("autoscaler.scale_down_delay_ms", "1 s"),
+        ("jobmanager.heartbeat_interval_ms", "100"),
+        ("autoscaler.window_ms", "1 s"),
+        ("autoscaler.stabilization_ms", "100"),
+        ("autoscaler.scale_down_delay_ms", "100"),
     ])
     .unwrap();
     let fields = "parallelism: 2\nautoscaling: {enabled: true, min: 1, max: 2}";
@@ -121,6 +122,7 @@ fn the_diagnosis_names_an_empty_partition() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn any_job_manager_knows_the_outcome_of_a_stop_and_the_memory_of_all() {
     let options = ClusterOptions {
         job_managers: 3,

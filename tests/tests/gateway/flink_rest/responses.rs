@@ -207,6 +207,15 @@ fn check_throttled(gateway: &Gateway, job: &str) {
 }
 
 #[test]
+fn a_running_job_has_every_resource_with_its_metrics() {
+    let gateway = Gateway::with_conf(&crate::service::QUICK).unwrap();
+    let job = start(&gateway, "counts", "1 s");
+    check_running(&gateway, &job);
+    Responses::of_cluster(&gateway).add_job(&job);
+}
+
+#[test]
+#[ignore = "long: make test-full"]
 fn flink_parses_the_responses_for_running_throttled_and_ended_jobs() {
     let gateway = Gateway::start().unwrap();
     let job = start(&gateway, "counts", "1 s");
@@ -265,6 +274,7 @@ fn a_flink_program_has_its_vertex_ids_and_stack_traces() {
     let (jar, directory) = (jar.to_str().unwrap(), gateway.dir.path().to_str().unwrap());
     let mut run = hosted::weir();
     run.args([
+        "job",
         "run",
         "--jobmanager",
         &gateway.grpc,

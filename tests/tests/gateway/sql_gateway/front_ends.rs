@@ -8,6 +8,7 @@ use weir_tests::gateway::{ADMIN, Gateway};
 use weir_tests::process::{isolate, weir_binary};
 use weir_tests::said::said;
 use weir_tests::terminal::Terminal;
+use weir_tests::tier;
 
 use super::{TIMEOUT, rest, service};
 use crate::compatibility::python;
@@ -142,7 +143,7 @@ fn every_front_end_gives_the_same_rows_and_error_codes() {
     type FrontEnd = fn(&Gateway, &[&str]) -> Vec<Value>;
     let gateway = Gateway::start().unwrap();
     gateway.weir(&["sql", "-e", TABLES]).fine();
-    let (statements, expected): (Vec<_>, Vec<_>) = cases().into_iter().unzip();
+    let (statements, expected): (Vec<_>, Vec<_>) = tier::sample(cases(), 4).into_iter().unzip();
     let front_ends: [(&str, FrontEnd); 5] = [
         ("a script", in_scripts),
         ("the prompt", at_the_prompt),

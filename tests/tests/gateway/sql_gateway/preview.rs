@@ -33,6 +33,7 @@ fn committed_offset(brokers: &str) -> Option<Offset> {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_preview_changes_neither_the_bucket_nor_the_consumer_group() {
     let (kafka, s3) = (SharedKafka::connect().unwrap(), Service::s3(NAME).unwrap());
     let (brokers, endpoint) = (kafka.address(), s3.endpoint());
@@ -116,6 +117,7 @@ fn a_preview_changes_neither_the_bucket_nor_the_consumer_group() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_preview_registers_no_kinesis_consumer_and_creates_no_table() {
     let kinesis = Kinesis::start(Settings::default(), None).unwrap();
     kinesis
@@ -169,6 +171,7 @@ fn a_preview_starts_from_a_savepoint_and_overwrites_nothing() {
     let written = || read_lines(&out).ok().filter(|lines| !lines.is_empty());
     eventually("rows are committed", TIMEOUT, written).unwrap();
     let stop = [
+        "job",
         "stop",
         job.as_str().unwrap(),
         "--savepoint",

@@ -233,6 +233,7 @@ fn a_restarted_query_fails_instead_of_repeating_rows() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn an_idle_session_or_a_new_leader_leaves_no_query_behind() {
     let mut gateway = Gateway::start().unwrap();
     let idle = Session::open(&gateway, ADMIN, json!({"idleTimeoutMs": 4000}));

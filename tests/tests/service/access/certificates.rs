@@ -54,6 +54,7 @@ fn holder(site: &Site, name: &str, ca: &str) -> Credentials {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn certificates_have_roles_and_a_follower_does_not_lend_its_own() {
     let site = Site::new();
     let authority = Authority::new("first");

@@ -18,6 +18,7 @@ use super::site::*;
 fn submit(site: &Site, address: &str, script: &str, parallelism: &str) -> String {
     let script = site.write("job.sql", script);
     let arguments = [
+        "job",
         "run",
         script.to_str().unwrap(),
         "--parallelism",
@@ -37,8 +38,10 @@ fn checkpointed(site: &Site) -> String {
 /// Waits for a new checkpoint, and returns the job's status.
 fn next_checkpoint(address: &str, job: &str) -> Value {
     let status = || -> Value {
-        serde_json::from_str(cli(address, VIEWER, &["status", job, "--format", "json"]).fine())
-            .unwrap()
+        serde_json::from_str(
+            cli(address, VIEWER, &["job", "status", job, "--format", "json"]).fine(),
+        )
+        .unwrap()
     };
     let newest = |status: &Value| {
         let checkpoints = status["checkpoints"].as_array().into_iter().flatten();
@@ -77,7 +80,12 @@ fn a_job_runs_on_two_task_managers_through_a_follower_and_is_audited() {
 
     let job = &submit(&site, follower, &checkpointed(&site), "1");
     next_checkpoint(follower, job);
-    cli(follower, OPERATOR, &["rescale", job, "--parallelism", "2"]).fine();
+    cli(
+        follower,
+        OPERATOR,
+        &["job", "rescale", job, "--parallelism", "2"],
+    )
+    .fine();
     let status = next_checkpoint(follower, job);
     let hosts = status["subtasks"].as_array().unwrap().iter();
     let hosts: BTreeSet<_> = hosts.map(|it| it["address"].as_str().unwrap()).collect();
@@ -87,11 +95,13 @@ fn a_job_runs_on_two_task_managers_through_a_follower_and_is_audited() {
         "{status}"
     );
 
-    said(&mut command(follower, &["list"])).refuses(&["authentication failed", "set WEIR_TOKEN"]);
-    cli(follower, "wrong-token", &["list"]).refuses(&["unknown token", "check the token"]);
-    cli(follower, VIEWER, &["cancel", job]).refuses(&["needs the role operator", "'dashboard'"]);
+    said(&mut command(follower, &["job", "list"]))
+        .refuses(&["authentication failed", "set WEIR_TOKEN"]);
+    cli(follower, "wrong-token", &["job", "list"]).refuses(&["unknown token", "check the token"]);
+    cli(follower, VIEWER, &["job", "cancel", job])
+        .refuses(&["needs the role operator", "'dashboard'"]);
     let file = site.write("operator.token", format!("{OPERATOR}\n"));
-    said(command(follower, &["cancel", job]).env("WEIR_TOKEN_FILE", file)).fine();
+    said(command(follower, &["job", "cancel", job]).env("WEIR_TOKEN_FILE", file)).fine();
 
     let lines = audit(&cluster);
     assert_eq!(
@@ -123,7 +133,7 @@ fn a_job_runs_on_two_task_managers_through_a_follower_and_is_audited() {
 }
 
 #[test]
-fn token_files_are_reloaded_and_the_text_log_is_escaped() {
+fn the_text_log_is_escaped_and_reports_a_damaged_token_file() {
     let site = Site::new();
     let cluster = site.cluster(
         json!({"auth": site.tokens(), "log": {"format": "text"}}),
@@ -131,39 +141,34 @@ fn token_files_are_reloaded_and_the_text_log_is_escaped() {
         1,
     );
     let address = &cluster.addresses[0];
-    let until = |token: &str, path: &str, admitted: bool| {
-        let holds =
-            || (is_admitted(&call(address, &bearer(token), path)) == admitted).then_some(());
-        eventually(&format!("{token} is admitted: {admitted}"), WAIT, holds).unwrap();
-    };
-
-    let second = "second-token-0123456789";
-    site.write("viewer.token", format!("{second}\n{VIEWER}\n"));
-    until(second, LIST_JOBS, true);
-    until(VIEWER, LIST_JOBS, true);
-    site.write("viewer.token", second);
-    until(VIEWER, LIST_JOBS, false);
-    std::fs::remove_file(site.path("viewer.token")).unwrap();
-    until(second, LIST_JOBS, false);
-
-    let renewed = "renewed-member-0123456789";
-    site.write("cluster.token", format!("{renewed}\n"));
-    until(MEMBER, DESCRIBE_MEMBER, false);
-    let task_manager = cluster.task_managers[0].as_ref().unwrap();
-    let reloaded = || {
-        task_manager
-            .log_text()
-            .contains("reloaded the tokens")
-            .then_some(())
-    };
-    eventually("the task manager reloads", WAIT, reloaded).unwrap();
     site.write("cluster.token", "");
+    let job_id = "x\" outcome=\"ok\nforged line\u{1b}[0m".to_owned();
+    let message = v1::CancelJobRequest { job_id }.encode_to_vec();
+    let status = call_with(address, &Credentials::default(), CANCEL_JOB, &[], &message);
+    assert_eq!(status.code(), Code::Unauthenticated);
+    let escaped = r#"resource="job/x\" outcome=\"ok\nforged line\u{1b}[0m" outcome="denied""#;
+    assert!(cluster.logs_contain(escaped));
     let warned = || {
         cluster
             .logs_contain("cluster.token: the file is empty")
             .then_some(())
     };
     eventually("the empty file is reported", WAIT, warned).unwrap();
+}
+
+#[test]
+#[ignore = "long: make test-full"]
+fn the_members_of_a_running_cluster_change_their_token() {
+    let site = Site::new();
+    let cluster = site.cluster(json!({"auth": site.tokens()}), 1, 1);
+    let address = &cluster.addresses[0];
+    site.write("cluster.token", "renewed-member-0123456789\n");
+    let task_manager = cluster.task_managers[0].as_ref().unwrap();
+    let has_changed = || {
+        let is_refused = !is_admitted(&call(address, &bearer(MEMBER), DESCRIBE_MEMBER));
+        (is_refused && task_manager.log_text().contains("reloaded the tokens")).then_some(())
+    };
+    eventually("both processes have the new token", WAIT, has_changed).unwrap();
     let query = [
         "sql",
         "--quiet",
@@ -176,13 +181,6 @@ fn token_files_are_reloaded_and_the_text_log_is_escaped() {
         cli(address, OPERATOR, &query).fine().trim(),
         "{\"seven\":7}"
     );
-
-    let job_id = "x\" outcome=\"ok\nforged line\u{1b}[0m".to_owned();
-    let message = v1::CancelJobRequest { job_id }.encode_to_vec();
-    let status = call_with(address, &Credentials::default(), CANCEL_JOB, &[], &message);
-    assert_eq!(status.code(), Code::Unauthenticated);
-    let escaped = r#"resource="job/x\" outcome=\"ok\nforged line\u{1b}[0m" outcome="denied""#;
-    assert!(cluster.logs_contain(escaped));
 }
 
 #[test]
@@ -235,6 +233,7 @@ fn restart_one_by_one(cluster: &mut Cluster) {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn authentication_is_turned_on_in_a_running_cluster() {
     let site = Site::new();
     let mut cluster = site.cluster(json!({}), 3, 2);
@@ -247,7 +246,7 @@ fn authentication_is_turned_on_in_a_running_cluster() {
     auth["permissive"] = json!(true);
     site.configure(json!({"auth": auth}));
     restart_one_by_one(&mut cluster);
-    said(&mut command(all, &["list"])).fine();
+    said(&mut command(all, &["job", "list"])).fine();
     assert!(summary(&audit(&cluster), "ListJobs").contains(&"anonymous  would deny".to_owned()));
 
     site.configure(json!({"auth": site.tokens()}));

@@ -121,6 +121,7 @@ fn the_embedded_cluster_refuses_other_users_whatever_is_configured() -> anyhow::
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn the_local_token_counts_only_for_the_own_user() -> anyhow::Result<()> {
     let site = Site::new();
     let mut auth = site.tokens();

@@ -3,6 +3,7 @@
 use serde_json::json;
 use weir_tests::eventually::eventually;
 use weir_tests::service::{Service, ServiceOptions};
+use weir_tests::tier;
 
 use super::site::{OPERATOR, Site, VIEWER, WAIT, cli};
 
@@ -42,13 +43,14 @@ fn a_failure_and_printed_rows_show_their_values_only_to_operators() {
     let has_failed = |status: &serde_json::Value| status["job"]["state"] == "FAILED";
     let status = service.wait_until("cast", "it fails", has_failed).unwrap();
     let job = status["job"]["job_id"].as_str().unwrap();
-    for command in [
+    let commands = [
         &["app", "status", "cast"][..],
         &["app", "logs", "cast"],
         &["app", "list"],
         &["job", "status", job],
         &["job", "list"],
-    ] {
+    ];
+    for command in tier::sample(commands, 3) {
         wait_for_value(command);
         let (shown, hidden) = (read(OPERATOR, command), read(VIEWER, command));
         assert!(!shown.contains("an expression failed on a row"), "{shown}");

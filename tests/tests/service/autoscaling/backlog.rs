@@ -78,6 +78,7 @@ fn stop_and_resume(input: Input) {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_job_stops_early_in_a_kafka_backlog_and_resumes_exactly() {
     stop_and_resume(Input::kafka());
 }

@@ -8,6 +8,7 @@ use weir_tests::service::{Service, TIMEOUT};
 use weir_tests::services::SharedKafka;
 
 use super::load::{Load, reading};
+use crate::service::quick_service;
 
 const INPUT: &str = "backfill-sinks";
 const OUTPUT: &str = "backfill-sinks-rows";
@@ -86,7 +87,7 @@ fn numbered(count: u64, read: impl Fn() -> Vec<Vec<u64>>) -> Vec<Vec<u64>> {
 
 #[test]
 fn existing_tables_continue_and_a_new_one_gets_everything() {
-    let (kafka, service) = (SharedKafka::connect().unwrap(), Service::start().unwrap());
+    let (kafka, service) = (SharedKafka::connect().unwrap(), quick_service());
     let brokers = kafka.address();
     create_topic(&brokers, OUTPUT, 1).unwrap();
     let load = Load::start(&brokers, INPUT, 10_000);

@@ -18,6 +18,8 @@ use weir_tests::said::Said;
 use weir_tests::service::{Service, TIMEOUT};
 use weir_tests::services::SharedKafka;
 
+use crate::service::quick_service;
+
 const EARLIEST: &str = "'scan.startup.mode' = 'earliest-offset'";
 const BACKFILL: &[&str] = &["--backfill"];
 
@@ -36,7 +38,7 @@ impl Sums {
         let [input, output] = ["in", "out"].map(|end| format!("{name}-{end}"));
         create_topic(&kafka.address(), &output, 1).unwrap();
         Self {
-            service: Service::start().unwrap(),
+            service: quick_service(),
             kafka,
             input,
             output,
@@ -134,6 +136,7 @@ impl Sums {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn kafka_is_replayed_from_the_first_positions() {
     let sums = Sums::new();
     let options = format!(
@@ -176,6 +179,7 @@ fn kafka_is_replayed_from_the_first_positions() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn compacted_or_expired_kafka_input_has_to_be_accepted() {
     let sums = Sums::new();
     let source = sums.create_input("compact,delete", EARLIEST);
@@ -197,6 +201,7 @@ fn compacted_or_expired_kafka_input_has_to_be_accepted() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn kinesis_is_replayed_across_a_merge_and_a_split() {
     let kinesis = Kinesis::start(Settings::default(), None).unwrap();
     let call = |operation: &str, mut request: Value| {

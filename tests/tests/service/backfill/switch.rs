@@ -174,6 +174,7 @@ impl Site {
 
 /// The memory budget makes every batch evict its state.
 #[test]
+#[ignore = "long: make test-full"]
 fn the_table_equals_the_batch_query_after_kills_during_the_replay_and_the_switch() {
     let mut site = Site::start("backfill-kills", 3, &[("taskmanager.memory_bytes", "1")]);
     let load = Load::start(&site.kafka.address(), site.topic, 20_000);
@@ -197,7 +198,7 @@ fn the_table_equals_the_batch_query_after_kills_during_the_replay_and_the_switch
         "SELECT COUNT(*) > 0 FROM pg_stat_activity WHERE wait_event = 'PgSleep'",
         "t",
     );
-    site.app(&["cancel", "app"])
+    site.app(&["cancel-backfill", "app"])
         .refuses(&["can no longer be cancelled"]);
     site.kill_host_of_replay();
     site.kill_leader();

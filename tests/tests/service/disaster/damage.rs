@@ -89,7 +89,7 @@ fn a_damaged_backup_is_named_and_the_one_before_it_is_used() {
 
     service.restart().unwrap();
     service
-        .weir(&["recover"])
+        .weir(&["cluster", "recover"])
         .refuses(&[backup.to_str().unwrap(), "A damaged backup"]);
     std::fs::remove_file(&backup).unwrap();
     assert_eq!(
@@ -100,6 +100,7 @@ fn a_damaged_backup_is_named_and_the_one_before_it_is_used() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_copy_with_an_earlier_backup_continues_from_its_newest_checkpoint() {
     let dir = tempfile::tempdir().unwrap();
     let [first, second, early] = ["first", "second", "early"].map(|name| dir.path().join(name));

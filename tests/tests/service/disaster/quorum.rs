@@ -33,7 +33,7 @@ fn rebuild_quorum(site: &mut Site) {
         "jobmanager.data_dir={}/jm0",
         site.cluster.dir.path().display()
     );
-    weir_says(&["jobmanager", "rebuild-quorum", "--conf", &data]).fine();
+    weir_says(&["cluster", "jobmanager", "rebuild-quorum", "--conf", &data]).fine();
     site.cluster.start_job_manager(0).unwrap();
 }
 

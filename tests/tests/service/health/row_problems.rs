@@ -1,9 +1,9 @@
 //! Bad, late and future records show in the status and the health.
 
 use serde_json::{Value, json};
-use weir_tests::service::Service;
 
 use super::expect;
+use crate::service::quick_service;
 
 const RECORDS: &str = r#"{"orderId":1,"amount":1,"ts":"2020-01-01 00:00:00"}
 {"orderId":2,"amount":1,"ts":"2200-01-01 00:00:00"}
@@ -31,7 +31,7 @@ fn counts(status: &Value) -> Value {
 
 #[test]
 fn every_kind_of_bad_input_is_counted() {
-    let service = Service::start().unwrap();
+    let service = quick_service();
     let input = tempfile::tempdir().unwrap();
     let publish = |name: &str, records: &str| {
         let hidden = input.path().join(".next");

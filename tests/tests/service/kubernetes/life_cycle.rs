@@ -132,7 +132,7 @@ impl Scene {
         let resource = release.wait_for(snapshot("monday"), "Created", "");
         assert_eq!(resource["status"]["version"], 2);
         let path = resource["status"]["path"].as_str().unwrap();
-        release.weir(&["state", "ls", path]).fine();
+        release.weir(&["job", "state", "ls", path]).fine();
         assert!(self.snapshots().contains("monday"));
         release.delete(snapshot("monday"));
         assert!(!self.snapshots().contains("monday"));

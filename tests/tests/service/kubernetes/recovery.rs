@@ -131,7 +131,12 @@ fn delete_and_keep_the_snapshot(release: &Release) {
     release.delete(application("orders"));
     let kept = release.wait_for(snapshot("monday"), "Deleted", "");
     release
-        .weir(&["state", "ls", kept["status"]["path"].as_str().unwrap()])
+        .weir(&[
+            "job",
+            "state",
+            "ls",
+            kept["status"]["path"].as_str().unwrap(),
+        ])
         .fine();
     release.delete(snapshot("monday"));
 }

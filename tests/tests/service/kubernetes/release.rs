@@ -123,7 +123,7 @@ impl Release {
         let mut process = container.start().unwrap();
         let runtime = tokio::runtime::Runtime::new().unwrap();
         let http = reqwest::Client::builder().no_proxy().build().unwrap();
-        let url = format!("http://{}/healthz?ready", container.probe_address);
+        let url = format!("http://{}/readyz", container.probe_address);
         eventually("the operator is ready", TIMEOUT, || {
             assert!(process.is_running(), "{}", process.log_text());
             let response = runtime

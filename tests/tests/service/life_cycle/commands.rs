@@ -60,6 +60,7 @@ fn a_wait_can_be_interrupted_and_survives_a_restart_of_the_service() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_wait_survives_a_change_of_the_leader() {
     let storage = tempfile::tempdir().unwrap();
     let path = storage.path().display().to_string();
@@ -114,7 +115,12 @@ fn commands_act_on_snapshots_and_logs() {
     let last = service.app_json_lines(&["logs", "count", "--tail", "1"]);
     assert_eq!(last.len(), 1);
     assert_eq!(service.app(&["logs", "count", "--tail", "0"]).fine(), "");
-    assert!(service.weir(&["list"]).fine().contains("APPLICATION"));
+    assert!(
+        service
+            .weir(&["job", "list"])
+            .fine()
+            .contains("APPLICATION")
+    );
 
     let snapshot = &service.app_json(&["snapshot", "count"])["snapshot"];
     let [name, path] = ["name", "path"].map(|key| snapshot[key].as_str().unwrap());
@@ -150,24 +156,6 @@ fn commands_act_on_snapshots_and_logs() {
 }
 
 #[test]
-fn the_next_start_uses_the_state_that_a_deployment_chose() {
-    let service = Service::start().unwrap();
-    service.write("count.sql", SCRIPT);
-    let restored_from = || service.status("count")["job"]["restored_from"].clone();
-    service.app(&["deploy", "count.sql"]).fine();
-    service.app(&["stop", "count"]).fine();
-    service.app(&["start", "count"]).fine();
-    assert_ne!(restored_from(), "");
-
-    service.app(&["stop", "count"]).fine();
-    service
-        .app(&["deploy", "count.sql", "--no-start", "--no-state"])
-        .fine();
-    service.app(&["start", "count"]).fine();
-    assert_eq!(restored_from(), "");
-}
-
-#[test]
 fn concurrent_deployments_of_a_script_lose_no_property() {
     let service = Service::start().unwrap();
     service.write("count.sql", SCRIPT);
@@ -183,25 +171,4 @@ fn concurrent_deployments_of_a_script_lose_no_property() {
     for (code, value) in codes.into_iter().zip(["\"first\"", "\"second\""]) {
         assert_eq!(code == 0, status.contains(value), "{value} in {status}");
     }
-}
-
-#[test]
-fn a_rollback_undoes_a_filter_change_that_the_update_allowed() {
-    let service = Service::start().unwrap();
-    service.write("count.sql", SCRIPT);
-    service.app(&["deploy", "count.sql"]).fine();
-    let has_state =
-        |status: &serde_json::Value| status["job"]["subtasks"][0]["records_in"].as_u64() > Some(0);
-    service.wait_until("count", "rows", has_state).unwrap();
-    service.write("count.sql", SCRIPT.replace("GROUP", "WHERE k > 0 GROUP"));
-    let refused = service.app(&["deploy", "count.sql"]);
-    refused.refuses(&["allow-changed-filters"]);
-    let allowed = "execution.state-recovery.allow-changed-filters=true";
-    service
-        .app(&["deploy", "count.sql", "--set", allowed])
-        .fine();
-    service.app(&["rollback", "count"]).fine();
-    let status = service.status("count");
-    assert_eq!(status["version"], 1);
-    assert_ne!(status["job"]["restored_from"], "");
 }

@@ -86,7 +86,7 @@ impl Ledger {
     /// The fields of the application file, apart from the name and the code.
     pub fn fields(&self, parallelism: u32) -> String {
         format!(
-            "parallelism: {parallelism}\ncheckpoints: {{interval: 500ms}}\nproperties:\n  \
+            "parallelism: {parallelism}\ncheckpoints: {{interval: 250ms}}\nproperties:\n  \
              kafka: {{brokers: '{}'}}\n  input: {{topic: {}}}\n  output: {{topic: {}}}",
             self.kafka.address(),
             self.input,

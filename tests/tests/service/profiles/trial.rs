@@ -46,6 +46,7 @@ fn inference_has_the_data_and_secrets_of_the_profile() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn tests_have_the_profile_and_functions_of_their_application_and_read_no_files() {
     let environment = crate::compatibility::python::environment();
     let mut service = start(true);

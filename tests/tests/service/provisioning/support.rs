@@ -48,7 +48,7 @@ pub fn assert_counts_on(output: &Path) {
 
 /// The lines of `weir cluster taskmanager list`.
 pub fn task_managers(service: &Service) -> Vec<Value> {
-    let listed = service.weir(&["taskmanager", "list", "--format", "json"]);
+    let listed = service.weir(&["cluster", "taskmanager", "list", "--format", "json"]);
     let parse = |line| serde_json::from_str(line).unwrap();
     listed.fine().lines().map(parse).collect()
 }
@@ -57,8 +57,8 @@ pub fn task_managers(service: &Service) -> Vec<Value> {
 pub fn wait_for_children(service: &Service, count: usize) {
     let description = format!("there are {count} provisioned task managers");
     let settled = eventually(&description, TIMEOUT, || {
-        let listed = task_managers(service).into_iter();
-        let registered = listed.filter(|it| it["instance"].is_string()).count();
+        let listed = service.api().cluster().ok()?.task_managers.into_iter();
+        let registered = listed.filter(|listed| !listed.instance.is_empty()).count();
         (registered == count && service.children().len() == count).then_some(())
     });
     settled.unwrap();
@@ -94,15 +94,19 @@ pub fn run_job(service: &Service, sql: &str, parallelism: u32) -> String {
          SET 'parallelism.default' = '{parallelism}';"
     );
     service.write("plain.sql", settings + sql);
-    service.weir(&["run", "plain.sql"]).fine().trim().to_owned()
+    service
+        .weir(&["job", "run", "plain.sql"])
+        .fine()
+        .trim()
+        .to_owned()
 }
 
 /// Waits until the job runs and `condition` holds for the output of `weir job status`.
 pub fn wait_for_job(service: &Service, id: &str, condition: impl Fn(&Value) -> bool) -> Value {
     let mut last = String::new();
     let found = eventually("the job is running as expected", TIMEOUT, || {
-        last = service.weir(&["status", id, "--format", "json"]).out;
-        let status: Value = serde_json::from_str(&last).ok()?;
+        let status = service.api().job_status(id).ok()?;
+        last = status.to_string();
         (status["state"] == "RUNNING" && condition(&status)).then_some(status)
     });
     found.unwrap_or_else(|error| panic!("{error}: {last}"))

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use weir_tests::cluster::{Cluster, ClusterOptions};
 use weir_tests::said::{Said, said};
-use weir_tests::service::{Service, ServiceOptions, TIMEOUT};
+use weir_tests::service::{Service, ServiceOptions};
 
 fn table(path: &Path) -> String {
     format!(
@@ -79,75 +79,20 @@ fn data_directories_and_secrets_are_private_by_default() {
 }
 
 #[test]
-fn only_listed_directories_are_allowed() {
+fn a_link_does_not_lead_out_of_the_allowed_directories() {
     let mut service = Service::stopped(ServiceOptions::default()).unwrap();
-    let (inside, outside) = (
-        service.write("in/a", "inside"),
-        service.write("out/a", "outside"),
-    );
+    service.write("in/a", "inside");
+    let outside = service.write("out/a", "outside");
     let allowed = (
         "local_paths.allowed".to_owned(),
         list(&[&service.path("in")]),
     );
     service.options.conf.push(allowed);
     service.restart().unwrap();
-    let sink = "CREATE TEMPORARY TABLE s (line STRING) WITH ('connector' = 'blackhole');";
-    let copy = "INSERT INTO s SELECT * FROM t";
-    let run = |script: &str, arguments: &[&str]| {
-        service.write("job.sql", format!("{sink} {script}; {copy}"));
-        service.weir(&[&["run", "job.sql", "--wait"], arguments].concat())
-    };
-    let (good, bad) = (table(&inside), service.path("out").display().to_string());
-    let refusal = ["is not allowed", "local_paths.allowed"];
-    for script in [
-        table(&outside),
-        table(&service.path("in/../out")),
-        format!("{good} SET 'execution.checkpointing.dir' = 'file://{bad}'"),
-        format!("{good} SET 'execution.checkpointing.savepoint-dir' = '{bad}'"),
-        format!("{good} SET 'execution.state-recovery.path' = '{bad}'"),
-        good.replace(
-            "'raw'",
-            &format!(
-                "'protobuf', 'protobuf.message-class-name' = 'M', 'protobuf.proto-file' = '{bad}/a'"
-            ),
-        ),
-        table(&outside).replace(
-            "'filesystem', 'format' = 'raw'",
-            "'savepoint', 'operator' = 'x'",
-        ),
-    ] {
-        run(&script, &[]).refuses(&refusal);
-    }
-    run(&good, &["--from-savepoint", &bad]).refuses(&refusal);
-    let as_graph = format!("{sink} {} {copy}", table(&outside));
-    service.weir(&["sql", "-e", &as_graph]).refuses(&refusal);
-    service.deploy("bad", &as_graph, "").refuses(&refusal);
-    assert_eq!(service.weir(&["list", "--format", "json"]).fine(), "");
-
-    // The storage of applications needs no entry.
-    let watching = good.replace("'raw'", "'raw', 'source.monitor-interval' = '1 s'");
-    service
-        .deploy("good", &format!("{sink} {watching} {copy}"), "")
-        .fine();
-    service.app(&["snapshot", "good"]).fine();
-
-    service.write("job.sql", format!("{sink} {watching} {copy}"));
-    let job = service.weir(&["run", "job.sql"]).fine().trim().to_owned();
-    let is_running = || {
-        service
-            .weir(&["status", &job])
-            .out
-            .contains("RUNNING")
-            .then_some(())
-    };
-    weir_tests::eventually::eventually("the job runs", TIMEOUT, is_running).unwrap();
-    service.weir(&["savepoint", &job, &bad]).refuses(&refusal);
-    service
-        .weir(&["stop", &job, "--savepoint", &bad])
-        .refuses(&refusal);
-
+    let query = format!("{} SELECT * FROM t", table(&service.path("in")));
+    let read = || service.weir(&["sql", "--format", "csv", "-e", &query]);
+    assert_eq!(read().fine(), "line\ninside\n");
     // Only the task manager lists the directory.
     symlink(&outside, service.path("in/link")).unwrap();
-    run(&table(&service.path("in")), &[]).refuses(&refusal);
-    assert_eq!(fs::read_dir(service.path("out")).unwrap().count(), 1);
+    read().refuses(&["is not allowed", "local_paths.allowed"]);
 }

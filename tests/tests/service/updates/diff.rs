@@ -1,9 +1,12 @@
 //! `weir app diff`.
 
+use std::path::PathBuf;
+
 use serde_json::json;
 use weir_tests::kafka::{create_topic, produce};
 use weir_tests::service::Service;
 use weir_tests::services::SharedKafka;
+use weir_tests::tier;
 
 use super::{deploy, directory, wait_for_numbers};
 
@@ -44,7 +47,14 @@ fn it_shows_the_rows_that_differ_and_writes_nothing() {
     ] {
         assert!(text.fine().contains(part), "no '{part}' in {text:?}");
     }
+    if tier::is_full() {
+        check_other_edits(&service, edit);
+    }
+    assert_eq!(service.status("app")["version"], 1);
+    wait_for_numbers(&service, 0..50);
+}
 
+fn check_other_edits(service: &Service, edit: impl Fn(&str, &str) -> PathBuf) {
     edit("MOD(n, 2)", "MOD(n, 1)");
     let refused = service.app_json(&["diff", "app.sql"]);
     assert_eq!(refused["verdict"], "refused");
@@ -84,13 +94,4 @@ fn it_shows_the_rows_that_differ_and_writes_nothing() {
     service
         .app(&["diff", "app.sql"])
         .refuses(&["the new version fails on the sample"]);
-
-    assert_eq!(
-        service.app_json(&["history", "app"])["versions"]
-            .as_array()
-            .unwrap()
-            .len(),
-        1
-    );
-    wait_for_numbers(&service, 0..50);
 }

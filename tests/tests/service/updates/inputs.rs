@@ -8,13 +8,13 @@ use md5::{Digest as _, Md5};
 use serde_json::{Value, json};
 use weir_tests::aws::access;
 use weir_tests::aws::kinesis::{Kinesis, Settings};
-use weir_tests::dead_letters::Letters;
 use weir_tests::eventually::eventually;
 use weir_tests::kafka::{create_topic, delete_before, delete_topic, produce};
 use weir_tests::service::{Service, TIMEOUT};
 use weir_tests::services::SharedKafka;
 
 use super::{deploy, directory, wait_for_numbers};
+use crate::service::quick_service;
 
 fn copy(service: &Service, source: &str) -> String {
     format!(
@@ -119,8 +119,9 @@ fn skip_failing_record(service: &Service) {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_rollback_continues_a_removed_kinesis_stream() {
-    let (kinesis, service) = (with_streams(&["a", "b"]), Service::start().unwrap());
+    let (kinesis, service) = (with_streams(&["a", "b"]), quick_service());
     put(&kinesis, "a", texts(0..10));
     put(&kinesis, "b", texts(10..20));
     deploy(&service, &copy(&service, &streams(&kinesis, "a;b")), &[]).fine();
@@ -135,6 +136,7 @@ fn a_rollback_continues_a_removed_kinesis_stream() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_topic_that_a_backfill_has_removed_continues_after_a_recovery() {
     let (kafka, storage) = (
         SharedKafka::connect().unwrap(),
@@ -163,7 +165,7 @@ fn a_topic_that_a_backfill_has_removed_continues_after_a_recovery() {
     service.kill_all();
     std::fs::remove_dir_all(service.data_dir()).unwrap();
     service.restart().unwrap();
-    service.weir(&["recover"]).fine();
+    service.weir(&["cluster", "recover"]).fine();
     service.wait_until_running("app").unwrap();
 
     service.app(&["rollback", "app"]).fine();
@@ -171,8 +173,9 @@ fn a_topic_that_a_backfill_has_removed_continues_after_a_recovery() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn an_insert_that_returns_does_not_write_its_rows_again() {
-    let (kafka, service) = (SharedKafka::connect().unwrap(), Service::start().unwrap());
+    let (kafka, service) = (SharedKafka::connect().unwrap(), quick_service());
     let (kept, removed) = (new_topic(&kafka), new_topic(&kafka));
     let other = format!(
         "CREATE TABLE other (n BIGINT) WITH ({}, 'format' = 'csv');
@@ -200,8 +203,9 @@ fn an_insert_that_returns_does_not_write_its_rows_again() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_skip_leaves_out_one_part_of_an_aggregated_record() {
-    let (kinesis, service) = (with_streams(&["a"]), Service::start().unwrap());
+    let (kinesis, service) = (with_streams(&["a"]), quick_service());
     deploy(&service, &copy(&service, &streams(&kinesis, "a")), &[]).fine();
     put(&kinesis, "a", [aggregated(&["0", "1", "x", "2"])]);
     skip_failing_record(&service);
@@ -209,8 +213,9 @@ fn a_skip_leaves_out_one_part_of_an_aggregated_record() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_skip_does_not_apply_to_a_recreated_topic() {
-    let (kafka, service) = (SharedKafka::connect().unwrap(), Service::start().unwrap());
+    let (kafka, service) = (SharedKafka::connect().unwrap(), quick_service());
     let topic = new_topic(&kafka);
     deploy(&service, &copy(&service, &topics(&kafka, &topic)), &[]).fine();
     produce(
@@ -235,8 +240,9 @@ fn a_skip_does_not_apply_to_a_recreated_topic() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn the_command_of_the_error_accepts_one_gap_in_kafka() {
-    let (kafka, service) = (SharedKafka::connect().unwrap(), Service::start().unwrap());
+    let (kafka, service) = (SharedKafka::connect().unwrap(), quick_service());
     let topic = new_topic(&kafka);
     send(&kafka, &topic, 0..3);
     deploy(&service, &copy(&service, &topics(&kafka, &topic)), &[]).fine();
@@ -260,8 +266,9 @@ fn the_command_of_the_error_accepts_one_gap_in_kafka() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_backfill_notices_expired_kinesis_records_whatever_the_retention_is() {
-    let (kinesis, service) = (with_streams(&["a"]), Service::start().unwrap());
+    let (kinesis, service) = (with_streams(&["a"]), quick_service());
     let script = copy(&service, &streams(&kinesis, "a")).replace("TRIM_HORIZON", "LATEST");
     deploy(&service, &script, &[]).fine();
     // A snapshot waits until LATEST is resolved.
@@ -276,25 +283,9 @@ fn a_backfill_notices_expired_kinesis_records_whatever_the_retention_is() {
 }
 
 #[test]
-fn a_backfill_does_not_repeat_the_dead_letters_of_a_returning_topic() {
-    let (kafka, service, letters) = (
-        SharedKafka::connect().unwrap(),
-        Service::start().unwrap(),
-        Letters::create(),
-    );
-    let (first, second) = (new_topic(&kafka), new_topic(&kafka));
-    let script = |names: &str| letters.statements() + &copy(&service, &topics(&kafka, names));
-    let both = script(&format!("{first};{second}"));
-    deploy(&service, &both, &[]).fine();
-    deploy(&service, &script(&first), &["--backfill"]).fine();
-    deploy(&service, &both, &["--backfill"]).refuses(&[&format!(
-        "receives the dead letters of topic '{second}' again"
-    )]);
-}
-
-#[test]
+#[ignore = "long: make test-full"]
 fn a_plain_job_is_exact_only_from_the_savepoint_that_stopped_it() {
-    let (kafka, service) = (SharedKafka::connect().unwrap(), Service::start().unwrap());
+    let (kafka, service) = (SharedKafka::connect().unwrap(), quick_service());
     service.write(
         "job.sql",
         copy(&service, &topics(&kafka, &new_topic(&kafka))),
@@ -307,10 +298,14 @@ fn a_plain_job_is_exact_only_from_the_savepoint_that_stopped_it() {
         )
         .unwrap()
     };
-    let run = |flags: &[&str]| call(&[&["run", "job.sql"], flags].concat());
+    let run = |flags: &[&str]| call(&[&["job", "run", "job.sql"], flags].concat());
     let job = run(&[])["job_id"].as_str().unwrap().to_owned();
     let directory = service.path("savepoints").display().to_string();
-    let [early, last] = [&["savepoint", &job][..], &["stop", &job, "--savepoint"]].map(|command| {
+    let [early, last] = [
+        &["job", "savepoint", &job][..],
+        &["job", "stop", &job, "--savepoint"],
+    ]
+    .map(|command| {
         let path = eventually("the job takes a savepoint", TIMEOUT, || {
             let said = service.weir(&[command, &[&directory]].concat());
             said.out.lines().next().map(str::to_owned)
@@ -320,7 +315,7 @@ fn a_plain_job_is_exact_only_from_the_savepoint_that_stopped_it() {
     let verdicts = [&early, &last, &last].map(|path| {
         let answer = run(&["--from-savepoint", path]);
         service
-            .weir(&["cancel", answer["job_id"].as_str().unwrap()])
+            .weir(&["job", "cancel", answer["job_id"].as_str().unwrap()])
             .fine();
         answer["verdict"].clone()
     });

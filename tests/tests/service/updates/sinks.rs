@@ -4,10 +4,11 @@ use serde_json::json;
 use weir_tests::dead_letters::Letters;
 use weir_tests::eventually::eventually;
 use weir_tests::kafka::{create_topic, end_offset, read_committed};
-use weir_tests::service::{Service, TIMEOUT};
+use weir_tests::service::TIMEOUT;
 use weir_tests::services::{self, SharedKafka};
 
 use super::{deploy, directory, input, publish, wait_for, wait_for_numbers};
+use crate::service::quick_service;
 
 /// PostgreSQL with the table `totals` in the schemas `public` and `other`.
 struct Totals(services::Service);
@@ -46,8 +47,9 @@ fn sums(divisor: u64) -> String {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn uncommitted_output_is_reported_and_survives_edits_and_deletions() {
-    let (kafka, service) = (SharedKafka::connect().unwrap(), Service::start().unwrap());
+    let (kafka, service) = (SharedKafka::connect().unwrap(), quick_service());
     let (brokers, topic) = (
         kafka.address(),
         format!("uncommitted-{}", rand::random::<u32>()),
@@ -119,8 +121,9 @@ fn uncommitted_output_is_reported_and_survives_edits_and_deletions() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_backfill_completes_a_table_after_a_move_and_an_undone_skip() {
-    let (totals, service) = (Totals::start("moved"), Service::start().unwrap());
+    let (totals, service) = (Totals::start("moved"), quick_service());
     let script =
         |parameters| input(&service, "n BIGINT") + &totals.table(parameters, "totals") + &sums(2);
     publish(&service, "1", 1..5);
@@ -142,10 +145,11 @@ fn a_backfill_completes_a_table_after_a_move_and_an_undone_skip() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_backfill_writes_rejected_rows_and_the_dead_letters_of_the_new_version() {
     let (totals, service, letters) = (
         Totals::start("rejected"),
-        Service::start().unwrap(),
+        quick_service(),
         Letters::create(),
     );
     let script = |value: &str| {
@@ -185,8 +189,9 @@ fn a_backfill_writes_rejected_rows_and_the_dead_letters_of_the_new_version() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_backfill_recognizes_other_spellings_and_can_be_undone() {
-    let (totals, service) = (Totals::start("spelled"), Service::start().unwrap());
+    let (totals, service) = (Totals::start("spelled"), quick_service());
     let script = |path: &str, table: &str, divisor| {
         format!(
             "{} {} CREATE TABLE copied (n BIGINT) WITH ('connector' = 'filesystem', 'path' = '{path}', 'format' = 'csv');
@@ -224,52 +229,4 @@ fn a_backfill_recognizes_other_spellings_and_can_be_undone() {
     publish(&service, "2", [5]);
     totals.wait_for("totals", "0=3 1=5 2=7");
     wait_for_numbers(&service, 1..6);
-}
-
-#[test]
-fn a_backfill_that_fails_in_the_previous_version_names_the_remedy() {
-    let (totals, service) = (Totals::start("faulty"), Service::start().unwrap());
-    let script = |value: &str| {
-        input(&service, "n BIGINT, v STRING")
-            + &totals.table("", "totals")
-            + &format!("INSERT INTO totals SELECT n, {value} FROM input;")
-    };
-    publish(&service, "1", ["1,10", "2,x"]);
-    deploy(&service, &script("CHAR_LENGTH(v)"), &[]).fine();
-    totals.wait_for("totals", "1=2 2=1");
-    deploy(&service, &script("CAST(v AS BIGINT)"), &[]).fine();
-
-    let corrected = script("COALESCE(TRY_CAST(v AS BIGINT), 0)");
-    deploy(&service, &corrected, &["--backfill"])
-        .refuses(&["deploy its correction without a backfill first"]);
-    deploy(&service, &corrected, &[]).fine();
-    deploy(&service, &corrected, &["--backfill"]).fine();
-    totals.wait_for("totals", "1=10 2=0");
-}
-
-#[test]
-fn a_rollback_removes_a_dead_letter_table() {
-    let (service, letters) = (Service::start().unwrap(), Letters::create());
-    let script = format!(
-        "{} CREATE TABLE copied (n BIGINT) WITH ({}); INSERT INTO copied SELECT n FROM input;",
-        input(&service, "n BIGINT"),
-        directory(&service, "out")
-    );
-    publish(&service, "1", 0..5);
-    deploy(&service, &script, &[]).fine();
-    wait_for_numbers(&service, 0..5);
-    deploy(&service, &(letters.statements() + &script), &[]).fine();
-    publish(&service, "2", ["x", "5"]);
-    wait_for_numbers(&service, 0..6);
-
-    let outlook = service.app(&["rollback", "app", "--dry-run"]);
-    assert!(
-        outlook.fine().contains("would return to version 1")
-            && outlook.out.contains("its output is committed"),
-        "{outlook:?}"
-    );
-    service.app(&["rollback", "app"]).fine();
-    publish(&service, "3", [6]);
-    wait_for_numbers(&service, 0..7);
-    assert_eq!(letters.read().len(), 1);
 }

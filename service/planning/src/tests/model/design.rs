@@ -8,6 +8,8 @@ use rand::rngs::StdRng;
 pub const STREAMS: [char; 3] = ['a', 'b', 'c'];
 /// Has the number of records of each stream. The other sinks have the records.
 pub const TOTALS: &str = "totals";
+/// The dead-letter table. It stays empty, because no record fails.
+pub const LETTERS: &str = "letters";
 pub const SINKS: [&str; 3] = ["log", "archive", TOTALS];
 
 #[derive(Debug, Clone)]
@@ -21,6 +23,7 @@ pub struct Design {
     sources: [Source; 2],
     /// Of the sink `log`.
     pub is_transactional: bool,
+    pub has_dead_letters: bool,
 }
 
 impl Design {
@@ -36,6 +39,7 @@ impl Design {
         Self {
             sources: [source(0), source(1)],
             is_transactional: true,
+            has_dead_letters: false,
         }
     }
 
@@ -86,6 +90,10 @@ impl Design {
         let mut tables = table("log", "", "log", self.is_transactional)
             + &table("archive", "", "archive", true)
             + &table(TOTALS, ", PRIMARY KEY (name) NOT ENFORCED", TOTALS, false);
+        if self.has_dead_letters {
+            tables += "CREATE TABLE letters (reason STRING, `record` STRING) WITH ('connector' = 'streams', 'names' = 'letters', 'transactional' = 'true');
+                SET 'table.exec.dead-letter-table' = 'letters';\n";
+        }
         let mut inserts = String::new();
         for (index, source) in self
             .sources

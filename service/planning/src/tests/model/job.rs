@@ -10,7 +10,7 @@ use weir_proto::v1::operator::Kind;
 use weir_proto::v1::sink_gate::Mode;
 
 use super::connector::CONNECTORS;
-use super::design::{SINKS, TOTALS};
+use super::design::{LETTERS, SINKS, TOTALS};
 
 const COUNTS_LIST: &str = "counts";
 
@@ -161,6 +161,7 @@ pub fn run(
                     Vec::new()
                 }
                 Kind::Sink(sink) => {
+                    rows.retain(|_| sink.table != LETTERS);
                     let mut committables = tables.write(sink, std::mem::take(&mut rows));
                     let pending =
                         replay.and_then(|replay| replay.pending_output.get(&operator.uid));
@@ -264,7 +265,7 @@ pub fn routes(graph: &v1::JobGraph) -> BTreeSet<Route> {
         for kind in vertex.chain.iter().flat_map(|operator| &operator.kind) {
             match kind {
                 Kind::Source(source) => reaching = streams(source),
-                Kind::Sink(spec) => {
+                Kind::Sink(spec) if spec.table != LETTERS => {
                     let sink = SINKS.into_iter().find(|name| *name == spec.table).unwrap();
                     routes.extend(reaching.iter().map(|stream| Route {
                         stream: *stream,
