@@ -1,4 +1,4 @@
-//! Everything that goes over a wire or into a manifest, generated from `weir/v1/*.proto`.
+//! Everything that goes over a wire or into a manifest, generated from `weir/*/*.proto`.
 //!
 //! Owns: the message and service definitions. Must never know: any other crate of Weir, or what a message means.
 
@@ -8,19 +8,22 @@ pub mod v1 {
     tonic::include_proto!("weir.v1");
 }
 
+/// Package `weir.jvm`: the messages between Rust and the Java host.
+#[allow(missing_docs, clippy::all)]
+pub mod jvm {
+    tonic::include_proto!("weir.jvm");
+}
+
 mod event_time;
 mod graph;
 mod mixed_graph;
 pub mod transport;
 
-/// Newest `JobGraph.format_version` that this build writes and runs. Version 0 means 1.
+/// The `JobGraph.format_version` of every new graph, and the newest that this build runs. Version 0 means 1.
 pub const JOB_GRAPH_VERSION: u32 = 5;
-
-/// The version of a new graph that needs nothing newer. Such a graph also runs while a cluster is being upgraded.
-pub const BASE_JOB_GRAPH_VERSION: u32 = 2;
 
 /// Version of Weir that job managers and task managers report.
 pub const WEIR_VERSION: &str = env!("CARGO_PKG_VERSION");
 
-/// Encoded `FileDescriptorSet` of the package, for gRPC reflection.
+/// Encoded `FileDescriptorSet` of the packages, for gRPC reflection.
 pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.bin"));

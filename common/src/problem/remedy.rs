@@ -63,7 +63,7 @@ actions! {
     DeployScript = "deploy-script";
     /// Run the script on Flink's planner with its jars, because its state is hosted.
     HostScript = "host-script";
-    /// Plan a batch job with operators that update their results, because the snapshot has their state.
+    /// Plan a batch job with its next `BatchPlan`, because the snapshot has the state of other operators.
     PlanUpdates = "plan-updates";
     /// Deploy a correction, or stop the application.
     CorrectOrStop = "correct-or-stop";

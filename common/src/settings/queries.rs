@@ -97,20 +97,6 @@ settings! {
         description: "With `TRY_RESOLVE`, a job stores the values that could differ in a retraction, such as looked-up rows, and a query \
             for which that is impossible is rejected. `IGNORE` only warns, and retractions may miss their rows.",
     }
-    LEGACY_BATCH_OVER: bool = "table.exec.legacy-batch-over" {
-        kind: Flag,
-        default: Value("false"),
-        impact: Results(Compared),
-        description: "Plans OVER in batch mode with the streaming operators, to [restore a \
-            snapshot](../../CHANGELOG.md#changed-plans) that has their state.",
-    }
-    LEGACY_BATCH_UPDATES: bool = "table.exec.legacy-batch-updates" {
-        kind: Flag,
-        default: Value("false"),
-        impact: Results(Compared),
-        description: "Plans a batch job with operators that update their results, to [restore a \
-            snapshot](releases.md#snapshots-of-batch-jobs) that has their state.",
-    }
     LOOKUP_CAPACITY: u32 = "table.exec.async-lookup.buffer-capacity" {
         kind: AtLeast(1),
         default: Value("100"),

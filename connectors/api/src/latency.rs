@@ -6,7 +6,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use weir_common::settings::{BUFFER_TIMEOUT, BUFFER_TIMEOUT_ENABLED, WATERMARK_INTERVAL};
-use weir_job::properties;
 use weir_proto::v1::{self, Partitioning, operator::Kind};
 
 use crate::registry::ConnectorRegistry;
@@ -37,9 +36,8 @@ pub fn source_wait(graph: &v1::JobGraph, uid: &str, connectors: ConnectorRegistr
         return Duration::ZERO;
     };
     let configured = configured_budget(graph);
-    let delay_ms = properties::of_chain(graph, vertex)
-        .first()
-        .and_then(|head| head.watermark_delay_ms);
+    let delay_ms =
+        (vertex.chain.first()).and_then(|head| head.properties.as_ref()?.watermark_delay_ms);
     let delay = Duration::from_millis(delay_ms.unwrap_or(0));
     let paths = paths(graph, vertex.id);
     let budgets = paths.iter().map(|(path, sink)| {
@@ -163,8 +161,9 @@ fn paths(graph: &v1::JobGraph, start: u32) -> Vec<(Path, &v1::Sink)> {
                 }));
             }
         }
-        for (operator, properties) in vertex.chain.iter().zip(properties::of_chain(graph, vertex)) {
+        for operator in &vertex.chain {
             let Some(kind) = &operator.kind else { continue };
+            let properties = operator.properties.clone().unwrap_or_default();
             paths = paths
                 .into_iter()
                 .map(|path| path.through(kind, &properties))

@@ -10,12 +10,12 @@ use weir_common::key_group::hash_key;
 use weir_dataflow::schema::decode_schema;
 use weir_expr::coerce::KNOWN_AS;
 use weir_expr::functions::{NEGATE, without_wrapping};
-use weir_job::released::text::{decimal_type, field_position};
 use weir_proto::v1;
 use weir_proto::v1::expression_node::literal::Value;
 use weir_proto::v1::expression_node::{Binary, Case, Kind, Literal, Unary};
 
 use crate::fingerprint::Fingerprints;
+use crate::text::{decimal_type, field_position};
 
 /// Longer texts end in a hash, because resolving aliases can double the length at each operator.
 const CHARACTERS_MAX: usize = 200;
@@ -25,7 +25,7 @@ const PARTS_MAX: usize = 4096;
 
 type Text = Option<Arc<str>>;
 
-/// How a column is computed. A text is `None` if it is unknown, as for the expressions of job graph version 1.
+/// How a column is computed. A text is `None` if it is unknown.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Definition {
     /// The form of `OperatorDescription.definitions`.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use weir_connectors_api::ConnectorRegistry;
 use weir_dataflow::Result;
-use weir_layout::describe::{describe_operator, find};
+use weir_layout::describe::describe_operator;
 use weir_layout::tables::Placed;
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
@@ -85,14 +85,11 @@ fn describe_stages(
                 .added_accumulators
                 .clone_from(&stage.operator.added_accumulators);
             description.definitions = identity::by_label(stage);
-            // The expressions of version 1 are opaque.
-            if graph.format_version >= 2 {
-                let mut definition = identity::definition(stage, &flow)?;
-                if let Some(recorder) = &mut recorder {
-                    recorder.record(stage, &flow, &mut definition)?;
-                }
-                description.definition = Some(definition);
+            let mut definition = identity::definition(stage, &flow)?;
+            if let Some(recorder) = &mut recorder {
+                recorder.record(stage, &flow, &mut definition)?;
             }
+            description.definition = Some(definition);
             by_index.insert(stage.index, description);
         }
         Ok(())
@@ -101,35 +98,4 @@ fn describe_stages(
     crate::functions::record(graph, &mut descriptions);
     descriptions.extend(crate::hosted::describe(graph));
     Ok(descriptions)
-}
-
-/// Adds the parameters that a snapshot of Weir 0.2.0 lacks. `writer` is the plan of the job that took it.
-///
-/// # Errors
-/// If the graph is malformed.
-pub fn add_parameters(
-    manifest: &mut v1::Manifest,
-    writer: &v1::JobGraph,
-    connectors: ConnectorRegistry,
-) -> Result<()> {
-    let complete = describe(writer, connectors)?;
-    for description in &mut manifest.descriptions {
-        let known =
-            find(&complete, &description.operator_uid).and_then(|known| known.definition.as_ref());
-        if let (Some(definition), Some(known)) = (&mut description.definition, known)
-            && definition.parameters.is_none()
-        {
-            definition.clone_from(known);
-        }
-    }
-    Ok(())
-}
-
-/// Whether [`add_parameters`] has anything to add.
-pub fn lacks_parameters(manifest: &v1::Manifest) -> bool {
-    let mut definitions = manifest
-        .descriptions
-        .iter()
-        .flat_map(|description| &description.definition);
-    definitions.any(|definition| definition.parameters.is_none())
 }

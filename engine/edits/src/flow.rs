@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use arrow::datatypes::{Schema, SchemaRef};
 use weir_dataflow::{Error, Result};
-use weir_job::properties;
 use weir_layout::united;
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
@@ -64,10 +63,9 @@ impl<'a> Flow<'a> {
                 })
             };
             let mut links: Vec<Link<'a>> = edges.filter_map(link).collect();
-            for (operator, properties) in
-                vertex.chain.iter().zip(properties::of_chain(graph, vertex))
-            {
+            for operator in &vertex.chain {
                 let Some(kind) = &operator.kind else { continue };
+                let properties = operator.properties.clone().unwrap_or_default();
                 let from = nodes.len();
                 let links = std::mem::replace(&mut links, vec![Link { from, edge: None }]);
                 links

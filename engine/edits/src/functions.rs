@@ -70,11 +70,10 @@ pub(crate) fn record(graph: &v1::JobGraph, descriptions: &mut [v1::OperatorDescr
     let mut by_operator: HashMap<&str, &v1::Vertex> = HashMap::new();
     for vertex in &graph.vertices {
         let inputs = graph.row_edges().filter(|it| it.target_vertex == vertex.id);
-        let properties = weir_job::properties::of_chain(graph, vertex);
-        let is_updating = properties
-            .first()
-            .is_some_and(v1::OperatorProperties::is_updating);
-        let head = vertex.chain.first().filter(|_| is_updating);
+        let head = vertex.chain.first().filter(|head| {
+            let properties = head.properties.as_ref();
+            properties.is_some_and(v1::OperatorProperties::is_updating)
+        });
         let mut functions: Fingerprints = head.into_iter().flat_map(fingerprints).collect();
         for edge in inputs {
             functions.extend(
@@ -145,14 +144,16 @@ mod tests {
             output_schema,
             ..Default::default()
         });
-        v1::JobGraph {
-            format_version: weir_proto::BASE_JOB_GRAPH_VERSION,
+        let mut graph = v1::JobGraph {
+            format_version: weir_proto::JOB_GRAPH_VERSION,
             vertices: vec![v1::Vertex {
                 chain: chain.to_vec(),
                 ..Default::default()
             }],
             ..Default::default()
-        }
+        };
+        weir_upgrade::graph(&mut graph);
+        graph
     }
 
     #[test]

@@ -27,13 +27,15 @@ mod output;
 mod parameters;
 pub mod sample;
 mod stage;
-mod upgrade;
+mod text;
+pub mod upgrade;
 
-pub use describe::{add_parameters, describe, describe_state, lacks_parameters};
+pub use describe::{describe, describe_state};
 pub use fate::{Fate, Verdict};
 pub use fates::fates;
 pub use fit::{
     Edit, REPLAY_UID_PREFIX, differs_only_in_parameters, fit, involves_hosted_operators, judge,
+    needs_earlier_batch_plan,
 };
 pub use hosted::adopt;
 pub use location::{

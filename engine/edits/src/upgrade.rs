@@ -1,12 +1,110 @@
-//! What follows from a snapshot of a job that an earlier release has planned in another way.
+//! What the snapshots of earlier releases lack, and what follows if those planned the job in another way.
 
-use weir_common::settings::NON_DETERMINISTIC_UPDATES;
+use weir_common::problem::{Action, Remedy};
+use weir_common::settings::{CDC_EVENTS_DUPLICATE, NON_DETERMINISTIC_UPDATES, RUNTIME_MODE};
+use weir_connectors_api::ConnectorRegistry;
 use weir_dataflow::schema::decode_schema;
 use weir_layout::compare::Refusal;
-use weir_proto::v1;
+use weir_layout::describe::find;
+use weir_layout::tables::BATCH_DETAIL;
 use weir_proto::v1::operator::Kind;
+use weir_proto::v1::{self, BatchPlan};
 
+use crate::describe::describe;
 use crate::matching::Matching;
+
+/// Adds the parameters that a snapshot of Weir 0.2.0 lacks. `writer` is the plan of the job that took it.
+///
+/// # Errors
+/// If the graph is malformed.
+pub fn add_parameters(
+    manifest: &mut v1::Manifest,
+    writer: &v1::JobGraph,
+    connectors: ConnectorRegistry,
+) -> weir_dataflow::Result<()> {
+    let complete = describe(writer, connectors)?;
+    for description in &mut manifest.descriptions {
+        let known =
+            find(&complete, &description.operator_uid).and_then(|known| known.definition.as_ref());
+        if let (Some(definition), Some(known)) = (&mut description.definition, known)
+            && definition.parameters.is_none()
+        {
+            definition.clone_from(known);
+        }
+    }
+    Ok(())
+}
+
+/// Whether [`add_parameters`] has anything to add.
+pub fn lacks_parameters(manifest: &v1::Manifest) -> bool {
+    let mut definitions = manifest
+        .descriptions
+        .iter()
+        .flat_map(|description| &description.definition);
+    definitions.any(|definition| definition.parameters.is_none())
+}
+
+/// Until release 0.3.0, the operators of a batch job updated their results, and its snapshots had no query time.
+pub(crate) fn may_need_earlier_batch_plan(graph: &v1::JobGraph, manifest: &v1::Manifest) -> bool {
+    RUNTIME_MODE.get(&graph.options) == "batch" && manifest.query_time_ms.is_none()
+}
+
+/// Asks for the next `BatchPlan` if that may take one of the `lost` parts. They are not dropped, because the query may be unchanged.
+pub(crate) fn refuse_batch_plan<'a>(
+    graph: &v1::JobGraph,
+    manifest: &v1::Manifest,
+    matching: &Matching,
+    wanted: &[v1::OperatorDescription],
+    mut lost: impl Iterator<Item = &'a v1::OperatorSnapshot>,
+) -> Result<(), Refusal> {
+    let starts_batch_over = wanted
+        .iter()
+        .any(|new| new.detail == BATCH_DETAIL && matching.predecessor(&new.operator_uid).is_none());
+    let is_streaming_over = |part: &&v1::OperatorSnapshot| {
+        find(&manifest.descriptions, &part.operator_uid).is_some_and(|old| {
+            matches!(old.kind.as_str(), "over-aggregate" | "rank") && old.detail != BATCH_DETAIL
+        })
+    };
+    let part = match graph.batch_plan() {
+        _ if !may_need_earlier_batch_plan(graph, manifest) => None,
+        BatchPlan::Final => lost.next(),
+        BatchPlan::Updating if starts_batch_over => lost.find(is_streaming_over),
+        BatchPlan::Updating | BatchPlan::StreamingOver => None,
+    };
+    part.map_or(Ok(()), |part| {
+        Err(format!(
+            "the state of operator '{}' (uid {}) is from a job whose operators update their \
+             results, which those of batch jobs no longer do; to restore it, {}",
+            part.operator_name,
+            part.operator_uid,
+            plan_updates()
+        ))
+    })
+}
+
+pub(crate) fn plan_updates() -> Remedy {
+    Action::PlanUpdates.worded("submit or deploy its SQL script with this snapshot")
+}
+
+/// Until release 0.3.0, change events were not normalized by default, so an unchanged script can have a new operator.
+pub(crate) fn add_normalization(
+    refusal: Refusal,
+    graph: &v1::JobGraph,
+    matching: &Matching,
+) -> Refusal {
+    let mut operators = graph.vertices.iter().flat_map(|vertex| &vertex.chain);
+    let is_new = |operator: &v1::Operator| {
+        matches!(&operator.kind, Some(Kind::ChangelogNormalize(spec)) if spec.captured)
+            && matching.predecessor(&operator.uid).is_none()
+    };
+    if CDC_EVENTS_DUPLICATE.get(&graph.options).is_some() || !operators.any(is_new) {
+        return refusal;
+    }
+    format!(
+        "{refusal}\nchange events with a PRIMARY KEY are normalized, which needs their earlier rows; if the \
+         state is from a plan without that, such as one of Weir 0.3.0, keep the plan with '{CDC_EVENTS_DUPLICATE}' = 'false'"
+    )
+}
 
 /// Earlier releases planned some queries incorrectly, so an unchanged script can have other operators now. Only the plans of 0.1.0
 /// can be recognized, because they lack the unfiltered lineage. For 0.3.0, the job's new operators decide.

@@ -83,7 +83,6 @@ impl Known {
         !key.is_empty() && self.has(key)
     }
 
-    /// The columns of an expression from job graph version 1 are not visible. It gets the benefit of the doubt.
     fn computes(&self, expr: Option<&v1::Expr>) -> bool {
         let expression = expr.and_then(|expr| expr.expression.as_ref());
         let mut nodes = expression.iter().flat_map(|expression| &expression.nodes);

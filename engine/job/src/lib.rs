@@ -1,4 +1,4 @@
-//! Job graphs: their validation, their kinds, the properties of their operators, their rescaling and their files.
+//! Job graphs: their validation, their kinds, their rescaling and their files.
 //!
 //! Must not depend on: I/O, connectors, operators, or the SQL planner.
 
@@ -8,8 +8,6 @@ pub mod artifacts;
 pub mod deletions;
 pub mod hosted;
 mod job;
-pub mod properties;
-pub mod released;
 pub mod rescale;
 pub mod testing;
 pub mod validate;

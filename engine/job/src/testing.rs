@@ -18,7 +18,7 @@ pub fn two_vertices(parallelism: u32) -> v1::JobGraph {
         ..Default::default()
     };
     v1::JobGraph {
-        format_version: 1,
+        format_version: weir_proto::JOB_GRAPH_VERSION,
         name: "test".to_owned(),
         max_parallelism: 128,
         vertices: vec![
@@ -59,7 +59,7 @@ pub fn program(edges: &[v1::Partitioning]) -> v1::JobGraph {
         ..Default::default()
     };
     v1::JobGraph {
-        format_version: 2,
+        format_version: weir_proto::JOB_GRAPH_VERSION,
         max_parallelism: 128,
         vertices: (1..).take(edges.len() + 1).map(vertex).collect(),
         edges: (1..).zip(edges).map(edge).collect(),
@@ -79,7 +79,6 @@ pub fn program(edges: &[v1::Partitioning]) -> v1::JobGraph {
 /// A jar's reader, the native source and sink, and a jar's writer.
 pub fn mixed() -> v1::JobGraph {
     let mut graph = program(&[Forward, v1::Partitioning::Rebalance, Forward]);
-    graph.format_version = 3;
     graph.hosted = None;
     graph.java.get_or_insert_default();
     graph.vertices[1].chain[0].kind = Some(v1::operator::Kind::Source(v1::Source {

@@ -6,7 +6,7 @@ mod java;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-pub use hosted::{HOSTED_GRAPH_FORMAT, artifacts};
+pub use hosted::artifacts;
 use weir_common::key_group::MAX_KEY_GROUPS;
 use weir_common::limits::PARALLELISM_MAX;
 use weir_proto::{JOB_GRAPH_VERSION, v1};

@@ -1,7 +1,9 @@
 //! Definitions in messages, without the marks and column names that the user has not written.
 
-use weir_job::released::text::unmarked;
 use weir_proto::v1;
+
+/// Marks a column of a join's input, before the number of that input.
+const INPUT: &str = "INPUT_";
 
 /// A definition without the marks of join inputs.
 pub fn plain(text: &str) -> String {
@@ -12,6 +14,36 @@ pub fn plain(text: &str) -> String {
 pub fn contrasted(was: &str, is: &str) -> [String; 2] {
     let names_inputs = plain(was) == plain(is);
     [was, is].map(|text| unmarked(text, names_inputs))
+}
+
+/// A definition without the marks of join inputs, or with words in their place.
+fn unmarked(text: &str, names_inputs: bool) -> String {
+    let (mut shown, mut is_quoted) = (String::new(), false);
+    // What closes each open parenthesis.
+    let mut ends: Vec<String> = Vec::new();
+    for letter in text.chars() {
+        is_quoted ^= letter == '\'';
+        match letter {
+            '(' if !is_quoted => {
+                let name = shown.trim_end_matches(|letter: char| letter.is_ascii_digit());
+                let number = &shown[name.len()..];
+                if let Some(start) = name.strip_suffix(INPUT).map(str::len) {
+                    ends.push(if names_inputs {
+                        format!(" of join input {number}")
+                    } else {
+                        String::new()
+                    });
+                    shown.truncate(start);
+                } else {
+                    ends.push(")".to_owned());
+                    shown.push('(');
+                }
+            }
+            ')' if !is_quoted => shown.push_str(ends.pop().as_deref().unwrap_or(")")),
+            _ => shown.push(letter),
+        }
+    }
+    shown
 }
 
 /// Whether the planner has chosen a column's name, as `EXPR$0` or `$key2`.

@@ -6,24 +6,8 @@ use prost::Message as _;
 use weir_proto::v1;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// Newest that this version reads; it reads all before it, too. 2: rows in flight. 3: files in the manifest.
-/// 4: Flink programs.
+/// What this release writes. It reads all earlier ones, each of which only lacks fields.
 pub const FORMAT_VERSION: u32 = 4;
-
-/// The oldest that has everything in the manifest, so that an older Weir refuses what it would leave out, and nothing else.
-fn version_of(manifest: &v1::Manifest) -> u32 {
-    let operators = &manifest.operators;
-    let is_inlined = |file: &v1::FileRef| file.path.is_empty();
-    if !manifest.flink_version.is_empty() || operators.iter().any(|o| o.hosted_state.is_some()) {
-        4
-    } else if operators.iter().flat_map(keyed_files).any(is_inlined) {
-        3
-    } else if operators.iter().any(|o| o.in_flight.is_some()) {
-        2
-    } else {
-        1
-    }
-}
 
 const MAGIC: &[u8; 8] = b"WEIRSNAP";
 const HEAD_BYTES: usize = 8 + 4 + 8;
@@ -70,7 +54,7 @@ pub fn encode(manifest: &v1::Manifest) -> Bytes {
     let length = manifest.encoded_len();
     let mut bytes = BytesMut::with_capacity(HEAD_BYTES + length + CHECKSUM_BYTES);
     bytes.put_slice(MAGIC);
-    bytes.put_u32(version_of(manifest));
+    bytes.put_u32(FORMAT_VERSION);
     bytes.put_u64(length as u64);
     bytes.put_slice(&manifest.encode_to_vec());
     let checksum = xxh3_64(&bytes);
@@ -155,33 +139,17 @@ mod tests {
 
     #[test]
     fn it_reads_what_it_wrote() {
-        assert_eq!(decode(&encode(&manifest())), Ok(manifest()));
+        let bytes = encode(&manifest());
+        assert_eq!(bytes[8..12], FORMAT_VERSION.to_be_bytes());
+        assert_eq!(decode(&bytes), Ok(manifest()));
     }
 
     #[test]
-    fn an_older_version_does_not_read_what_it_would_leave_out() {
-        let mut manifest = manifest();
-        assert_eq!(encode(&manifest)[8..12], 1u32.to_be_bytes());
-        manifest.operators[0].in_flight = Some(v1::InFlight::default());
-        let bytes = encode(&manifest);
-        assert_eq!(bytes[8..12], 2u32.to_be_bytes());
-        assert_eq!(decode(&bytes).as_ref(), Ok(&manifest));
-        manifest.operators[0].keyed = Some(v1::KeyedState {
-            files: vec![v1::FileRef::default()],
-            ..v1::KeyedState::default()
-        });
-        let bytes = encode(&manifest);
-        assert_eq!(bytes[8..12], 3u32.to_be_bytes());
-        assert_eq!(decode(&bytes), Ok(manifest));
-    }
-
-    #[test]
-    fn a_hosted_snapshot_has_format_4_and_names_its_state_files() {
+    fn a_hosted_snapshot_names_its_state_files() {
         let mut manifest = v1::Manifest {
             flink_version: "1.20".to_owned(),
             ..manifest()
         };
-        assert_eq!(encode(&manifest)[8..12], 4u32.to_be_bytes());
         for (path, objects) in [("", 0), ("chk-7/1-a-hosted", 1)] {
             manifest.operators[0].hosted_state = Some(v1::FileRef {
                 path: path.to_owned(),

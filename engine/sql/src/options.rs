@@ -18,7 +18,9 @@ use weir_common::settings::{
     SAVEPOINT_DIRECTORY, SCHEDULER, SCHEDULER_MODE, STATE_TTL, SUBMISSION_STABILIZATION, Setting,
     TABLE_PARALLELISM, TIME_ZONE, TOLERABLE_FAILED_CHECKPOINTS, UNALIGNED_CHECKPOINTS, Value,
 };
-use weir_proto::v1::{AdaptiveScheduler, CheckpointConfig, CheckpointRetention, RestartStrategy};
+use weir_proto::v1::{
+    AdaptiveScheduler, BatchPlan, CheckpointConfig, CheckpointRetention, RestartStrategy,
+};
 
 use crate::error::{Result, SqlError};
 
@@ -42,6 +44,8 @@ pub struct SessionOptions {
     unknown: BTreeMap<String, String>,
     /// See [`crate::Session::expose_result_order`].
     pub(crate) exposes_result_order: bool,
+    /// No setting: the snapshot that a batch job starts from decides.
+    pub(crate) batch_plan: BatchPlan,
 }
 
 impl SessionOptions {

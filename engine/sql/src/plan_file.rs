@@ -3,7 +3,6 @@
 //! A file is the message `JobGraph` in protobuf's JSON, without what the session's settings say when it runs (engine/sql/plan-format.md). Schemas stand in it
 //! as columns with Flink's types, so that a difference between two files can be read.
 
-use std::io::Write;
 use std::path::PathBuf;
 
 use arrow::datatypes::{Field, Schema};
@@ -24,7 +23,7 @@ use crate::options::SessionOptions;
 use crate::parse::types::parse_type_text;
 use crate::statement::PlanFile;
 
-/// The newest version. A file has that of its graph, and all earlier versions are read.
+/// What this release writes. All earlier versions are read.
 const VERSION: u64 = weir_proto::JOB_GRAPH_VERSION as u64;
 /// What tells a plan from any other JSON.
 const KEY: &str = "weir_plan";
@@ -106,13 +105,7 @@ pub(crate) fn write(file: &PlanFile, graph: JobGraph) -> Result<()> {
         .at_location(file.location)
     };
     let text = to_text(graph).map_err(failed)?;
-    let path = path(file)?;
-    let mut whole = path.clone().into_os_string();
-    whole.push(".part");
-    private_files::create_file(whole.as_ref())
-        .and_then(|mut part| part.write_all(text.as_bytes()))
-        .and_then(|()| std::fs::rename(&whole, &path))
-        .map_err(|error| failed(error.to_string()))
+    private_files::write(&path(file)?, text.as_bytes()).map_err(|error| failed(error.to_string()))
 }
 
 /// Reads a plan.
@@ -132,7 +125,6 @@ fn descriptor() -> std::result::Result<MessageDescriptor, String> {
 
 /// What a session says when the plan runs is left out.
 fn to_text(graph: JobGraph) -> std::result::Result<String, String> {
-    let version = graph.format_version.max(weir_proto::BASE_JOB_GRAPH_VERSION);
     let mut plan = JobGraph {
         max_parallelism: 0,
         checkpoint: None,
@@ -141,8 +133,6 @@ fn to_text(graph: JobGraph) -> std::result::Result<String, String> {
         adaptive: None,
         ..graph
     };
-    // Without them, earlier releases can run the file.
-    weir_job::properties::remove_implied(&mut plan);
     let vertices = plan.vertices.iter_mut();
     vertices
         .filter(|vertex| !vertex.own_parallelism)
@@ -156,7 +146,7 @@ fn to_text(graph: JobGraph) -> std::result::Result<String, String> {
         .serialize_with_options(serde_json::value::Serializer, &options)
         .map_err(|error| error.to_string())?;
     schemas(&mut value, &readable);
-    let mut text = serde_json::to_string_pretty(&json!({KEY: version, "graph": value}))
+    let mut text = serde_json::to_string_pretty(&json!({KEY: VERSION, "graph": value}))
         .map_err(|e| e.to_string())?;
     text.push('\n');
     Ok(text)
@@ -179,7 +169,10 @@ fn from_text(text: &str) -> std::result::Result<JobGraph, String> {
     });
     let message =
         DynamicMessage::deserialize(descriptor()?, graph).map_err(|error| error.to_string())?;
-    JobGraph::decode(message.encode_to_vec().as_slice()).map_err(|error| error.to_string())
+    let mut graph =
+        JobGraph::decode(message.encode_to_vec().as_slice()).map_err(|error| error.to_string())?;
+    weir_upgrade::graph(&mut graph);
+    Ok(graph)
 }
 
 /// Replaces all schemas that `change` has something else for.

@@ -18,7 +18,7 @@ use weir_proto::v1::{self, python_function::Code};
 use crate::error::{Result, SqlError};
 use crate::options::SessionOptions;
 pub use description::parse_description;
-pub(crate) use description::{Language, Signature, is_aggregate};
+pub(crate) use description::{Language, Signature};
 pub(crate) use graph::functions_in;
 pub use graph::functions_of;
 

@@ -12,9 +12,10 @@ use std::collections::BTreeMap;
 
 use sqlparser::tokenizer::Location;
 use weir_common::local_paths::LocalPaths;
-use weir_common::settings::{FORCE_RECOMPILE, LEGACY_BATCH_UPDATES, PARALLELISM, RESTORE_PATH};
+use weir_common::settings::{FORCE_RECOMPILE, PARALLELISM, RESTORE_PATH};
 use weir_connectors_api::ConnectorRegistry;
-use weir_proto::v1::{CatalogChange, JobGraph};
+use weir_proto::v1::{BatchPlan, CatalogChange, JobGraph};
+use weir_upgrade::EARLIER_BATCH_PLANS;
 
 use crate::bind::functions::function_names;
 use crate::budget::{self, Budget};
@@ -79,8 +80,8 @@ pub enum StatementResult {
 pub struct PlannedJob {
     /// What to submit.
     pub graph: JobGraph,
-    /// To submit instead if the snapshot that a batch job starts from is of release 0.3.0 or earlier.
-    pub updating_graph: Option<Box<JobGraph>>,
+    /// To submit in turn, as long as the snapshot that a batch job starts from needs an earlier plan.
+    pub earlier_graphs: Vec<JobGraph>,
     /// The graph's name.
     pub name: String,
     /// Which statement it is.
@@ -164,6 +165,10 @@ impl Session {
     /// For a client that sorts results: queries get their [`PlannedQuery::order`], with extra columns for sort keys that they do not select.
     pub fn expose_result_order(&mut self) {
         self.options.exposes_result_order = true;
+    }
+
+    pub(crate) fn use_batch_plan(&mut self, plan: BatchPlan) {
+        self.options.batch_plan = plan;
     }
 
     /// The tables and views.
@@ -419,23 +424,24 @@ impl Session {
     ) -> Result<StatementResult> {
         let name = self.job_name([(context.catalog, inserts)]);
         let graph = plan::plan_insert(context, inserts, &name)?;
-        let mut updating_graph = None;
-        if final_rows::is_required(context.options)
-            && context.options.get(RESTORE_PATH.key).is_some()
-        {
+        let plan_with = |batch_plan| {
             let mut options = context.options.clone();
-            options.set(LEGACY_BATCH_UPDATES.key, "true")?;
+            options.batch_plan = batch_plan;
             let context = PlanContext {
                 options: &options,
                 ..context.clone()
             };
-            updating_graph = plan::plan_insert(&context, inserts, &name)
-                .ok()
-                .map(Box::new);
+            plan::plan_insert(&context, inserts, &name).ok()
+        };
+        let mut earlier_graphs = Vec::new();
+        if final_rows::is_required(context.options)
+            && context.options.get(RESTORE_PATH.key).is_some()
+        {
+            earlier_graphs.extend(EARLIER_BATCH_PLANS.into_iter().filter_map(plan_with));
         }
         Ok(StatementResult::Job(PlannedJob {
             graph,
-            updating_graph,
+            earlier_graphs,
             name,
             kind,
         }))
@@ -479,7 +485,7 @@ impl Session {
         };
         let compiled = with_environment(&self.context(), compiled)?;
         Ok(StatementResult::Job(PlannedJob {
-            updating_graph: None,
+            earlier_graphs: Vec::new(),
             graph: with_settings(compiled, &self.options, &name)?,
             name,
             kind: JobKind::Plan,

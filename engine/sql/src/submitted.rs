@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use weir_common::local_paths::LocalPaths;
-use weir_proto::v1::{JobGraph, PythonBundle};
+use weir_proto::v1::{BatchPlan, JobGraph, PythonBundle};
 
 use crate::budget::{Budget, Cancellation};
 use crate::catalog::SharedCatalog;
@@ -30,6 +30,8 @@ pub struct Environment {
     pub java_functions: Vec<JavaObject>,
     /// The job starts from state that Flink's operators wrote. See [`crate::hosting::needs_flink`].
     pub has_hosted_state: bool,
+    /// The operators whose state a batch job starts from.
+    pub batch_plan: BatchPlan,
 }
 
 impl Environment {
@@ -45,6 +47,7 @@ impl Environment {
         for function in self.java_functions {
             session.register_java_function(&function.name, &function.class_name, function.instance);
         }
+        session.use_batch_plan(self.batch_plan);
         session.use_python_bundle(self.python)?;
         Ok(session)
     }

@@ -278,11 +278,6 @@ fn the_result_for_no_rows_comes_early_only_where_it_is_safe() {
             _ => None,
         });
         assert_eq!(Vec::from_iter(modes), [expected], "{query}");
-        assert_eq!(
-            planned.graph.format_version == 5,
-            expected != AtEnd || query.contains("VAR_POP"),
-            "{query}"
-        );
     }
 }
 

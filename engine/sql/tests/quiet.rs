@@ -55,7 +55,6 @@ fn the_clock_has_the_zone_and_the_delay_of_the_watermark() {
             (watermark.quiet, watermark.idle_timeout_ms),
             (Some(expected), 0)
         );
-        assert_eq!(graph.format_version, 4);
     }
 }
 

@@ -14,16 +14,15 @@ use weir_common::ids::JobId;
 use weir_common::limits;
 use weir_common::problem::{Action, Problem};
 use weir_common::settings::{
-    ALLOW_REPEATED_OUTPUT, CLAIM_MODE, Declaration, IGNORE_UNCLAIMED_STATE, LEGACY_BATCH_UPDATES,
-    PROFILE, RESTORE_PATH,
+    ALLOW_REPEATED_OUTPUT, CLAIM_MODE, Declaration, IGNORE_UNCLAIMED_STATE, PROFILE, RESTORE_PATH,
 };
 use weir_edits::judge;
 use weir_edits::ledger::Hazard;
 use weir_job::rescale::Rescale;
 use weir_job::{Job, hosted};
-use weir_proto::v1;
 use weir_proto::v1::meta_command::Command;
 use weir_proto::v1::submit_job_request::Program;
+use weir_proto::v1::{self, BatchPlan};
 use weir_snapshot::Store;
 use weir_sql::hosting::{needs_flink, script_setting, stay_hosted};
 use weir_sql::{Environment, SessionDefaults, guarantee};
@@ -38,7 +37,7 @@ use crate::job::planning::plan_in_background;
 use crate::job::profile::Profile;
 use crate::job::programs::Java;
 use crate::leadership::Layers;
-use crate::raft::meta::{Outcome, version};
+use crate::raft::meta::Outcome;
 
 /// Shorter than the time for which clients wait for a submission.
 const WRITE_CHECK_TIMEOUT: Duration = Duration::from_secs(15);
@@ -52,21 +51,32 @@ pub async fn submit(
 ) -> Result<(Vec<String>, Option<v1::EditVerdict>), Status> {
     let is_script = matches!(request.program, Some(Program::SqlScript(_)));
     let again = is_script.then(|| request.clone());
-    let first = submit_with(leader, caller, job_defaults, request).await;
-    match (first, again) {
-        (Err(refusal), Some(request)) if Problem::from(&refusal).offers(Action::PlanUpdates) => {
-            let mut defaults = job_defaults.clone();
-            defaults.insert(LEGACY_BATCH_UPDATES.to_string(), "true".to_owned());
-            submit_with(leader, caller, &defaults, request).await
+    let defaults = |batch_plan| Defaults {
+        options: job_defaults,
+        batch_plan,
+    };
+    let mut result = submit_with(leader, caller, defaults(BatchPlan::Final), request).await;
+    for batch_plan in weir_upgrade::EARLIER_BATCH_PLANS {
+        if let (Err(refusal), Some(request)) = (&result, &again)
+            && Problem::from(refusal).offers(Action::PlanUpdates)
+        {
+            result = submit_with(leader, caller, defaults(batch_plan), request.clone()).await;
         }
-        (result, _) => result,
     }
+    result
+}
+
+/// What a script is planned with, besides the request.
+#[derive(Clone, Copy)]
+struct Defaults<'a> {
+    options: &'a BTreeMap<String, String>,
+    batch_plan: BatchPlan,
 }
 
 async fn submit_with(
     leader: &Arc<Layers>,
     caller: &Principal,
-    job_defaults: &BTreeMap<String, String>,
+    job_defaults: Defaults<'_>,
     request: v1::SubmitJobRequest,
 ) -> Result<(Vec<String>, Option<v1::EditVerdict>), Status> {
     request_id::check_length(&request.request_id)?;
@@ -123,7 +133,7 @@ async fn submit_with(
 async fn plan(
     leader: &Arc<Layers>,
     caller: &Principal,
-    job_defaults: &BTreeMap<String, String>,
+    job_defaults: Defaults<'_>,
     request: v1::SubmitJobRequest,
 ) -> Result<(Vec<v1::JobGraph>, Recovery), Status> {
     let mut recovery = Recovery::of_request(&request);
@@ -152,14 +162,8 @@ async fn plan(
 }
 
 fn check_cluster_version(leader: &Layers, graph: &v1::JobGraph) -> Result<(), Status> {
-    let view = leader.term.view();
-    view.require_version(version::required_by_graph(graph))
-        .map_err(|error| {
-            Status::failed_precondition(format!(
-                "cannot submit a job with graph format {}: {error}",
-                graph.format_version
-            ))
-        })
+    let storable = leader.term.view().check_storable(graph);
+    storable.map_err(|error| Status::failed_precondition(format!("cannot submit the job: {error}")))
 }
 
 /// What a job starts from, and on which terms.
@@ -217,15 +221,10 @@ async fn enter(
     digest: &[u8],
     jobs: Vec<v1::NewJob>,
 ) -> Result<Vec<String>, Status> {
-    let cluster_version = leader.term.view().cluster_version();
-    let request_digest = match cluster_version >= version::CLUSTER_VERSION_2 {
-        true => digest.to_vec(),
-        false => Vec::new(),
-    };
     let command = Command::SubmitJobs(v1::SubmitJobsCommand {
         request_id: request_id.clone(),
         jobs,
-        request_digest,
+        request_digest: digest.to_vec(),
     });
     let outcome = leader
         .term
@@ -251,7 +250,7 @@ async fn enter(
 async fn graphs(
     leader: &Arc<Layers>,
     caller: &Principal,
-    job_defaults: &BTreeMap<String, String>,
+    job_defaults: Defaults<'_>,
     program: Option<Program>,
     python: v1::PythonBundle,
     java: v1::JavaBundle,
@@ -262,6 +261,7 @@ async fn graphs(
             "the submission has neither a script nor a graph",
         )),
         Some(Program::Graph(mut graph)) => {
+            weir_upgrade::graph(&mut graph);
             hosted::normalize(&mut graph);
             if parallelism > 0 {
                 Rescale::whole(parallelism).apply(&mut graph);
@@ -282,8 +282,9 @@ async fn graphs(
             let defaults = SessionDefaults {
                 connectors: leader.env.connectors,
                 default_parallelism: parallelism,
-                options: job_defaults.clone(),
+                options: job_defaults.options.clone(),
             };
+            let batch_plan = job_defaults.batch_plan;
             let (text, settings) = (script.clone(), defaults.clone());
             let find_profile =
                 move |_| Ok(script_setting(&text, &settings, PROFILE.key).unwrap_or_default());
@@ -293,6 +294,7 @@ async fn graphs(
             let plan = move |environment: Environment| {
                 let environment = Environment {
                     python,
+                    batch_plan,
                     ..environment
                 };
                 Ok(match needs_flink(&script, &defaults, None, &environment)? {

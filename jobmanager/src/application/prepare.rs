@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use weir_application::reconcile::{Outcome, REPAIR_GRAPH_VERSION, RecordExt as _, layout};
+use weir_application::reconcile::{Outcome, RecordExt as _, layout};
 use weir_connectors_api::ConnectorRegistry;
 use weir_job::hosted;
 use weir_job::rescale::Rescale;
@@ -16,7 +16,6 @@ use super::effects::Setback;
 use super::planning::context;
 use crate::application::Applications;
 use crate::job::profile::Profile;
-use crate::raft::meta::version::required_by_graph;
 use crate::storage::files::StorageError;
 
 type Records = (
@@ -57,15 +56,12 @@ pub(super) async fn job(
     .await
     .map_err(Setback::retrying_outages)?;
     let launch = check_state(applications, name, number, &mut graph, restore).await?;
-    let supported = applications
-        .term
-        .view()
-        .require_version(required_by_graph(&graph));
-    supported.map_err(|error| Setback::failed(error.to_string()))?;
+    let storable = applications.term.view().check_storable(&graph);
+    storable.map_err(|error| Setback::failed(error.to_string()))?;
     Ok(Outcome::Prepared {
         graph: Arc::new(graph),
         contents: launch.contents,
-        ledger: launch.ledger,
+        ledger: Some(launch.ledger),
     })
 }
 
@@ -163,9 +159,6 @@ fn skip_records(
                     .is_ok()
             })
             .collect();
-        if !source.skipped_records.is_empty() {
-            graph.format_version = graph.format_version.max(REPAIR_GRAPH_VERSION);
-        }
     }
 }
 

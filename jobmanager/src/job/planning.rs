@@ -47,6 +47,7 @@ fn environment(jobs: &Jobs, grant: &ProfileGrant, cancellation: Cancellation) ->
     Environment {
         cancellation,
         has_hosted_state: false,
+        batch_plan: v1::BatchPlan::Final,
         catalog: SharedCatalog::new(v1::GetCatalogResponse {
             revision: record.revision,
             entries: (record.entries.iter())

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use weir_common::metric_names;
-use weir_common::settings::LEGACY_BATCH_UPDATES;
 use weir_job::Capabilities;
 use weir_proto::v1;
 use weir_proto::v1::meta_command::Command;
@@ -179,9 +178,8 @@ fn manifest_of(jobs: &Jobs, fence: &v1::Fence, graph: &v1::JobGraph) -> v1::Mani
         leader_term: fence.leader_term,
         created_ms: jobs.env.clock.now_ms(),
         max_parallelism: graph.max_parallelism,
-        // A batch snapshot without it is known to need operators that update their results.
         query_time_ms: (jobs.query_time_ms(&fence.job_id, graph))
-            .filter(|_| !LEGACY_BATCH_UPDATES.get(&graph.options)),
+            .filter(|_| weir_upgrade::records_query_time(graph)),
         flink_version: (graph.hosted.as_ref())
             .map(|it| it.flink_version.clone())
             .unwrap_or_default(),

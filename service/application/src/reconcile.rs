@@ -49,7 +49,6 @@ use draft::Draft;
 pub use metadata::{MetadataChange, check_tags, check_version_annotations};
 pub use ownership::{check_owned, recovered, relocate};
 pub use record::{RecordExt, VersionExt};
-pub use repair::REPAIR_GRAPH_VERSION;
 pub use request::{Command, Deploy, Refusal, Request};
 pub use rollback::{rollback_default, undo_choice_of_state};
 pub use stored_plan::stored_plan_refusal;

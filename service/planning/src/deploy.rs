@@ -160,6 +160,18 @@ impl<'a> Draft<'a> {
         (!self.request.no_start || keeps_running) && self.request.diff.is_none()
     }
 
+    /// Whether the active job is to go on if its plan stays. A comparison asks for the new plan.
+    fn continues_job(&self) -> bool {
+        let record = self.candidate.context.record;
+        record.is_some_and(|record| record.state().job_active)
+            && is_latest(&self.restore)
+            && self
+                .request
+                .backfill
+                .is_none_or(|options| options.only_if_needed)
+            && self.request.diff.is_none()
+    }
+
     /// Plans the code, and compares the plan with the application's state and its target version.
     async fn check(&mut self, source: &mut Source, author: &Author) -> Result<()> {
         let (candidate, context) = (self.candidate, self.candidate.context);
@@ -188,6 +200,9 @@ impl<'a> Draft<'a> {
                 .await?
             }
         };
+        if let Some(previous) = previous.as_ref().filter(|_| self.continues_job()) {
+            planned = kept::across_releases(candidate, source, planned, previous)?;
+        }
         self.response.warnings.append(&mut planned.warnings);
         let graph = planned.graph();
         context
@@ -290,13 +305,11 @@ impl<'a> Draft<'a> {
             warnings.extend(connections::skipped(planned.graph()));
         }
         self.response.connections = checked.connections;
-        if context.cluster.keeps_ledgers() {
-            let known = context
-                .record
-                .map(|record| record.state().identities.clone());
-            let identities = self.identities.insert(known.unwrap_or_default());
-            weir_edits::ledger::remember(identities, &checked.identities);
-        }
+        let known = context
+            .record
+            .map(|record| record.state().identities.clone());
+        let identities = self.identities.insert(known.unwrap_or_default());
+        weir_edits::ledger::remember(identities, &checked.identities);
         Ok(())
     }
 
@@ -448,10 +461,6 @@ impl<'a> Draft<'a> {
         let context = self.candidate.context;
         self.version.code = Some(source.code).filter(|code| code.file.is_some());
         self.artifacts.merge(source.artifacts);
-        // A rolling upgrade must not block deployments.
-        if context.cluster.require_version_3().is_err() {
-            self.version.author_prefixes.clear();
-        }
         let is_new = self.change != Change::None;
         let is_active = context
             .record

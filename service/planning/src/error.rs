@@ -40,6 +40,13 @@ pub enum Error {
 }
 
 impl Error {
+    pub(crate) fn undescribed(version: u64, error: &impl std::fmt::Display) -> Self {
+        Self::failed(
+            ErrorCode::Internal,
+            format!("cannot describe version {version}: {error}"),
+        )
+    }
+
     /// About the field `code`.
     pub fn of_code(reason: impl Display) -> Self {
         Self::InvalidCode(Problem {

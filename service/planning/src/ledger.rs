@@ -1,15 +1,13 @@
 //! Reads an application's ledger, and checks a deletion against it.
 
-use weir_application::reconcile::{
-    RecordExt as _, VersionExt as _, choice_of_state, uncertain_checkpoint,
-};
+use weir_application::reconcile::{RecordExt as _, choice_of_state, uncertain_checkpoint};
 use weir_common::problem::{Action, ErrorCode, Problem};
 use weir_edits::ledger::{History, Operation};
 use weir_proto::v1;
 
 use crate::context::Context;
 use crate::error::{Error, Result};
-use crate::version::Previous;
+use crate::upgrade;
 
 /// The history that matches the application's latest checkpoint.
 pub async fn history(context: Context<'_>) -> Result<History> {
@@ -34,49 +32,9 @@ pub(crate) async fn load(context: Context<'_>, includes_job: bool) -> Result<His
     match staged.or(state.ledger.as_ref()) {
         Some(ledger) => history.ledger.clone_from(ledger),
         None if state.job_id.is_empty() => {}
-        None => reconstruct(context, record, &mut history).await?,
+        None => upgrade::ledger(context, record, &mut history).await?,
     }
     Ok(history)
-}
-
-/// For an application that an earlier release has run.
-async fn reconstruct(
-    context: Context<'_>,
-    record: &v1::ApplicationRecord,
-    history: &mut History,
-) -> Result<()> {
-    let state = record.state();
-    let writer = match &state.resume {
-        Some(point) if !state.job_active => point.version,
-        _ => state.version,
-    };
-    // A later version that is not the writer has been stored without a start, or was rolled back.
-    let has_run = |version: &&v1::ApplicationVersion| {
-        let is_waiting = version.number == state.version && version.number != writer;
-        version.is_planned()
-            && !is_waiting
-            && (version.number == writer || record.was_deployed(version.number))
-    };
-    let mut versions = Vec::from_iter(record.versions.iter().filter(has_run));
-    versions.sort_by_key(|version| version.number == writer);
-    let mut is_complete = record.versions.len() as u64 == state.last_version;
-    let mut plans = Vec::new();
-    for version in versions {
-        match Previous::load(context, Some(version)).await? {
-            Some(previous) => plans.push((version.number, previous.plan)),
-            None => is_complete = false,
-        }
-    }
-    history.reconstruct(plans.iter().map(|(number, plan)| (*number, plan)))?;
-    let backfills = record.operations.iter().filter(|operation| {
-        operation.backfill && operation.status() == v1::application_operation::Status::Successful
-    });
-    history.ledger.backfilled_ms = backfills
-        .map(|operation| operation.ended_ms)
-        .max()
-        .unwrap_or(0);
-    history.ledger.has_unknown_past |= !is_complete;
-    Ok(())
 }
 
 /// Refuses a deletion that would lose output.

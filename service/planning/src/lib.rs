@@ -28,12 +28,14 @@ pub mod storage;
 #[cfg(test)]
 mod tests;
 pub mod trial;
+mod upgrade;
 mod version;
 mod warnings;
 
 pub use error::{Error, Result};
 pub use plan::{Start, plan};
 pub use script::properties;
-pub use source::{Source, code_kind, describe_code};
+pub use source::Source;
 pub use state::check;
+pub use upgrade::{code_kind, describe_code};
 pub use version::{Planned, Previous};

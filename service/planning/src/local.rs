@@ -97,6 +97,7 @@ impl<'a> Local<'a> {
             spec: self.spec,
             job_defaults: &self.config.job_defaults,
             key_groups,
+            batch_plan: v1::BatchPlan::Final,
             parallelism: self.spec.parallelism,
         }
     }

@@ -5,10 +5,9 @@ pub(crate) mod kept;
 
 use weir_application::reconcile::Refusal;
 use weir_application::spec::SpecError;
-use weir_job::Job;
-use weir_job::properties::is_same_plan;
 use weir_job::rescale::Rescale;
 use weir_proto::v1;
+use weir_upgrade::{EARLIER_BATCH_PLANS, is_same_plan};
 
 use crate::context::Candidate;
 use crate::error::{Error, Result};
@@ -65,7 +64,7 @@ pub async fn plan(
             (planned, Default::default())
         }
         (None, Some(script)) => {
-            let planned = plan_native(script, previous)
+            let planned = plan_native(script, previous, start.state)
                 .await
                 .map_err(Error::caused_by_code)?;
             (planned, planner.into_bundle())
@@ -73,10 +72,14 @@ pub async fn plan(
         (None, None) => unreachable!("code that is no script is hosted"),
     };
     source.set_java(bundle, jars);
-    Ok(planned)
+    planned.reusing(previous)
 }
 
-async fn plan_native(script: Script<'_>, previous: Option<&Previous<'_>>) -> Result<Planned> {
+async fn plan_native(
+    mut script: Script<'_>,
+    previous: Option<&Previous<'_>>,
+    state: Option<&State>,
+) -> Result<Planned> {
     let spec = script.settings.spec;
     let fields = [
         ("main_class", spec.main_class.is_empty()),
@@ -86,16 +89,19 @@ async fn plan_native(script: Script<'_>, previous: Option<&Previous<'_>>) -> Res
         let message = "applies only to a Flink program, but the code is a SQL script";
         return Err(SpecError::new(&[field], message).into());
     }
-    let (plan, artifacts) = script.plan_detached().await?;
+    let (mut plan, mut artifacts) = script.plan_detached().await?;
+    for batch_plan in EARLIER_BATCH_PLANS {
+        if !state.is_some_and(|state| state.needs_earlier_batch_plan(&plan.graph)) {
+            break;
+        }
+        script.settings.batch_plan = batch_plan;
+        (plan, artifacts) = script.plan_detached().await?;
+    }
     let mut planned = Planned::new(plan, artifacts)?;
     if let Some(previous) = previous
         && differs_only_in_parallelism(script, &planned, previous).await
     {
         planned.same_plan_as = Some(previous.version.number);
-        // The reconciler compares hashes, and a plan of an earlier release has no properties.
-        if planned.parallelism == previous.version.parallelism {
-            planned.job = Job::try_from(previous.plan.clone())?;
-        }
     }
     Ok(planned)
 }

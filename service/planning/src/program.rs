@@ -16,6 +16,7 @@ use crate::files::{Artifacts, StoredFiles};
 use crate::script::settings_of;
 use crate::settings::program::{ProgramSettings, remove_restore_options};
 use crate::state::State;
+use crate::upgrade;
 use crate::version::{Planned, Previous};
 
 /// The option of a plan with the parallelism that main() was given. Flink's chains, and so its generated operator IDs, depend on it.
@@ -117,10 +118,16 @@ impl Program<'_> {
             defaults: settings.native_defaults(),
         });
         if let Some(same) = same.filter(|same| same.plan.hosted.is_some()) {
-            program.settings.insert(
-                PARALLELISM.to_string(),
-                self.planned_parallelism(same).await?,
-            );
+            let storage = self.candidate.context.storage;
+            let planned = match same.plan.options.get(PLANNED_PARALLELISM) {
+                Some(recorded) => recorded.clone(),
+                None => {
+                    upgrade::planned_parallelism(storage, same.record, same.version, &same.plan)
+                        .await?
+                        .to_string()
+                }
+            };
+            program.settings.insert(PARALLELISM.to_string(), planned);
         }
         if let Some(state) = self.state
             && let Some(path) = state.flink_savepoint()
@@ -144,26 +151,5 @@ impl Program<'_> {
                 .extend(given.map(|value| (PLANNED_PARALLELISM.to_owned(), value)));
         }
         Ok((graph, directory))
-    }
-
-    async fn planned_parallelism(&self, previous: &Previous<'_>) -> Result<String> {
-        if let Some(recorded) = previous.plan.options.get(PLANNED_PARALLELISM) {
-            return Ok(recorded.clone());
-        }
-        // Release 0.1.0 did not record it. It is that of the first version with the same result of main().
-        let result = |plan: &v1::JobGraph| plan.hosted.as_ref().and_then(|job| job.plan.clone());
-        let mut earlier = Vec::from_iter(&previous.record.versions);
-        earlier.retain(|version| {
-            version.number < previous.version.number
-                && version.program_sha256 == previous.version.program_sha256
-        });
-        earlier.sort_by_key(|version| version.number);
-        for version in earlier {
-            let loaded = Previous::load(self.candidate.context, Some(version)).await?;
-            if loaded.is_some_and(|loaded| result(&loaded.plan) == result(&previous.plan)) {
-                return Ok(version.parallelism.to_string());
-            }
-        }
-        Ok(previous.version.parallelism.to_string())
     }
 }

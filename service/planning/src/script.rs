@@ -82,6 +82,7 @@ impl Script<'_> {
         };
         let (text, python) = (self.text.to_owned(), self.python.clone());
         let properties = properties(self.settings.spec);
+        let batch_plan = self.settings.batch_plan;
         let plan = move |environment| {
             planner(
                 &text,
@@ -89,6 +90,7 @@ impl Script<'_> {
                 &properties,
                 Environment {
                     python,
+                    batch_plan,
                     ..environment
                 },
             )
@@ -105,6 +107,7 @@ pub fn settings_of(candidate: Candidate<'_>, key_groups: Option<u32>) -> Setting
         spec: candidate.spec,
         job_defaults: &candidate.context.config.job_defaults,
         key_groups,
+        batch_plan: v1::BatchPlan::Final,
         parallelism: candidate.spec.parallelism,
     }
 }

@@ -81,6 +81,8 @@ pub struct Settings<'a> {
     pub job_defaults: &'a Options,
     /// The number of key groups of the state to restore, if there is any.
     pub key_groups: Option<u32>,
+    /// The operators whose state a batch job restores.
+    pub batch_plan: v1::BatchPlan,
     /// Overrides the settings. 0 leaves the parallelism to them.
     pub parallelism: u32,
 }

@@ -17,6 +17,7 @@ use crate::context::{Candidate, Download, RecordingPlanner};
 use crate::error::{Error, Result};
 use crate::files::{self, Artifacts, StoredFiles, file_name};
 use crate::storage::{Storage, load_file};
+use crate::upgrade::describe_code;
 use python::BundleOrigin;
 
 /// Jar files are zip archives too.
@@ -316,44 +317,6 @@ pub(crate) async fn upload(
     };
     candidate.uploads.add(vec![&mut artifact]).await?;
     Ok(artifact)
-}
-
-/// Also for a version that was stored without `code`.
-pub fn code_kind(version: &v1::ApplicationVersion) -> Kind {
-    match &version.code {
-        Some(code) => code.kind(),
-        None if !version.has_code() => Kind::Unspecified,
-        None => version
-            .spec
-            .as_ref()
-            .and_then(|spec| program_kind(&spec.code))
-            .unwrap_or(Kind::Sql),
-    }
-}
-
-/// `None` if the version has no code. Also describes that of a version which was stored without `code`.
-pub async fn describe_code(
-    storage: &dyn Storage,
-    directory: &str,
-    version: &v1::ApplicationVersion,
-) -> Result<Option<v1::ApplicationCode>> {
-    if version.code.is_some() || !version.has_code() {
-        return Ok(version.code.clone());
-    }
-    let path = version.spec.as_ref().map_or("", |spec| &spec.code);
-    Ok(Some(v1::ApplicationCode {
-        kind: code_kind(version).into(),
-        file: Some(v1::Artifact {
-            name: file_name(path).to_owned(),
-            sha256: version.code_sha256.clone(),
-            size_bytes: storage
-                .size(directory, &version.code_sha256)
-                .await?
-                .unwrap_or(0),
-            content: Vec::new(),
-        }),
-        ..Default::default()
-    }))
 }
 
 /// An empty bundle has no file and an empty hash.

@@ -87,7 +87,7 @@ impl State {
         connectors: ConnectorRegistry,
     ) -> Result<Self> {
         let descriptions = weir_edits::describe(graph, connectors)
-            .map_err(|error| undescribed(version, &error))?;
+            .map_err(|error| Error::undescribed(version, &error))?;
         let transactional = exactly_once_sinks(graph, connectors);
         let has_state = |operator: &&v1::Operator| match &operator.kind {
             Some(OperatorKind::Source(_)) => true,
@@ -108,6 +108,7 @@ impl State {
                 .collect(),
             operators: operators.filter(has_state).map(placeholder_state).collect(),
             descriptions,
+            query_time_ms: weir_upgrade::records_query_time(graph).then_some(0),
             commit_status: v1::CommitStatus::Confirmed.into(),
             ..Default::default()
         };
@@ -222,6 +223,12 @@ impl State {
             .is_some_and(|manifest| !weir_edits::involves_hosted_operators(graph, manifest))
     }
 
+    pub(crate) fn needs_earlier_batch_plan(&self, graph: &v1::JobGraph) -> bool {
+        self.manifest().is_some_and(|manifest| {
+            weir_edits::needs_earlier_batch_plan(graph, manifest, self.connectors)
+        })
+    }
+
     /// Whether the plan has the same query, and differs at most in settings and table options.
     pub(crate) fn differs_only_in_parameters(&self, graph: &v1::JobGraph) -> bool {
         self.manifest().is_some_and(|manifest| {
@@ -258,13 +265,6 @@ impl State {
             .map(|fate| format!("{}: {}", fate.operator_name, fate.reason))
             .collect()
     }
-}
-
-fn undescribed(version: u64, error: &impl std::fmt::Display) -> Error {
-    Error::failed(
-        ErrorCode::Internal,
-        format!("cannot describe version {version}: {error}"),
-    )
 }
 
 fn placeholder_state(operator: &v1::Operator) -> v1::OperatorSnapshot {

@@ -64,6 +64,13 @@ pub async fn load_file(storage: &dyn Storage, directory: &str, hash: &str) -> Re
     Ok(content)
 }
 
+pub(crate) struct StoredGraph {
+    /// Upgraded.
+    pub graph: v1::JobGraph,
+    /// As stored. Their hash names the plan.
+    pub bytes: Bytes,
+}
+
 /// The graph as it was planned, before the parallelism and the directories are applied.
 pub async fn load_plan(
     storage: &dyn Storage,
@@ -73,13 +80,33 @@ pub async fn load_plan(
     load_graph(storage, &record.directory_of(version), &version.plan_sha256).await
 }
 
+/// `None` if the plan is lost or corrupt.
+pub(crate) async fn find_plan(
+    storage: &dyn Storage,
+    record: &v1::ApplicationRecord,
+    version: &v1::ApplicationVersion,
+) -> Result<Option<StoredGraph>> {
+    match load_stored(storage, &record.directory_of(version), &version.plan_sha256).await {
+        Ok(stored) => Ok(Some(stored)),
+        Err(error) if is_transient(&error) => Err(error),
+        Err(_) => Ok(None),
+    }
+}
+
 pub(crate) async fn load_graph(
     storage: &dyn Storage,
     directory: &str,
     hash: &str,
 ) -> Result<v1::JobGraph> {
-    let content = load_file(storage, directory, hash).await?;
-    v1::JobGraph::decode(content).map_err(|error| damaged(directory, hash, error.to_string()))
+    Ok(load_stored(storage, directory, hash).await?.graph)
+}
+
+async fn load_stored(storage: &dyn Storage, directory: &str, hash: &str) -> Result<StoredGraph> {
+    let bytes = load_file(storage, directory, hash).await?;
+    let mut graph = v1::JobGraph::decode(&bytes[..])
+        .map_err(|error| damaged(directory, hash, error.to_string()))?;
+    weir_upgrade::graph(&mut graph);
+    Ok(StoredGraph { graph, bytes })
 }
 
 /// Whether another try may succeed without a change of the configuration or the files.

@@ -7,6 +7,7 @@ use weir_common::settings::IGNORE_UNCLAIMED_STATE;
 use weir_job::Job;
 use weir_job::artifacts::sha256;
 use weir_proto::v1;
+use weir_upgrade::is_same_plan;
 
 use crate::context::Context;
 use crate::error::Result;
@@ -25,6 +26,8 @@ pub struct Planned {
     pub program_sha256: String,
     /// The previous version, if its job needs at most a rescale to run this plan.
     pub same_plan_as: Option<u64>,
+    /// Of the previous version's plan, if this is the same one.
+    pub(crate) stored: Option<Bytes>,
 }
 
 impl Planned {
@@ -36,7 +39,18 @@ impl Planned {
             artifacts,
             program_sha256: String::new(),
             same_plan_as: None,
+            stored: None,
         })
+    }
+
+    /// Takes over the previous plan if it is the same. The reconciler compares hashes, and an earlier release has stored other bytes.
+    pub(crate) fn reusing(mut self, previous: Option<&Previous<'_>>) -> Result<Self> {
+        let is_same = |previous: &&Previous<'_>| is_same_plan(self.graph(), &previous.plan);
+        if let Some(previous) = previous.filter(is_same) {
+            self.job = Job::try_from(previous.plan.clone())?;
+            self.stored = Some(previous.stored.clone());
+        }
+        Ok(self)
     }
 
     pub fn graph(&self) -> &v1::JobGraph {
@@ -46,7 +60,7 @@ impl Planned {
     /// What the version records about the plan, and the files to store.
     pub(crate) fn into_parts(mut self) -> (PlannedVersion, Artifacts) {
         let graph = self.job.graph();
-        let encoded = Bytes::from(graph.encode_to_vec());
+        let encoded = (self.stored.take()).unwrap_or_else(|| graph.encode_to_vec().into());
         let summary = PlannedVersion {
             plan_sha256: sha256(&encoded),
             program_sha256: self.program_sha256,
@@ -71,6 +85,7 @@ pub struct Previous<'a> {
     pub record: &'a v1::ApplicationRecord,
     pub version: &'a v1::ApplicationVersion,
     pub plan: v1::JobGraph,
+    pub(crate) stored: Bytes,
 }
 
 impl<'a> Previous<'a> {
@@ -85,14 +100,12 @@ impl<'a> Previous<'a> {
         else {
             return Ok(None);
         };
-        match storage::load_plan(context.storage, record, version).await {
-            Ok(plan) => Ok(Some(Self {
-                record,
-                version,
-                plan,
-            })),
-            Err(error) if storage::is_transient(&error) => Err(error.into()),
-            Err(_) => Ok(None),
-        }
+        let found = storage::find_plan(context.storage, record, version).await?;
+        Ok(found.map(|stored| Self {
+            record,
+            version,
+            plan: stored.graph,
+            stored: stored.bytes,
+        }))
     }
 }

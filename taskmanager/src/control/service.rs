@@ -119,8 +119,10 @@ impl Service {
 #[tonic::async_trait]
 impl TaskManagerControl for Service {
     async fn deploy(&self, request: Request<v1::DeployRequest>) -> Answer<v1::DeployResponse> {
-        let request = request.into_inner();
+        let mut request = request.into_inner();
         let key = self.command(request.fence.as_ref(), "deploy")?;
+        // During a rolling upgrade, the leader may send the graph as an earlier release has stored it.
+        request.graph.iter_mut().for_each(weir_upgrade::graph);
         // This process has replaced another at its address. INVALID_ARGUMENT would fail the job for good.
         if request.task_manager_id != self.node.resources.id {
             return Err(Status::failed_precondition(format!(

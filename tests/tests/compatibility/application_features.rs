@@ -198,7 +198,9 @@ impl Sums {
         std::fs::remove_dir_all(self.site.path("jobmanager")).unwrap();
         self.remove_leases();
         self.start(RECORDING_HOST);
-        self.site.run(&["recover"]).refuses(&["--from-savepoint"]);
+        self.site
+            .run(&["cluster", "recover"])
+            .refuses(&["--from-savepoint"]);
     }
 
     /// Waits until no operation is in progress, and checks how the stored backfill has ended.
@@ -220,7 +222,7 @@ pub fn record(feature: Feature, fixture: &Path) {
     std::fs::create_dir(sums.site.path("input")).unwrap();
     sums.deploy(DIVISOR, &[]);
     if feature == Feature::UncertainCheckpoint {
-        sums.call(&["recover", "--dry-run"]);
+        sums.call(&["cluster", "recover", "--dry-run"]);
         let early = sums.site.path("early-backup");
         copy(&sums.directory().join("backup"), &early);
     }
@@ -237,7 +239,7 @@ pub fn record(feature: Feature, fixture: &Path) {
     }
     if feature != Feature::Backfill {
         // This brings the backup up to date.
-        sums.call(&["recover", "--dry-run"]);
+        sums.call(&["cluster", "recover", "--dry-run"]);
     }
     sums.site.kill_and_save(&["storage", "output"], fixture);
 }
@@ -252,7 +254,7 @@ pub fn resume(feature: Feature, origin: Origin, fixture: &Path) {
     }
     sums.start("127.0.0.1");
     if origin == Origin::Backup {
-        let report = sums.call(&["recover"]).remove(0);
+        let report = sums.call(&["cluster", "recover"]).remove(0);
         let resumes = report["applications"][0]["action"] == "resume";
         assert_eq!(resumes, feature != Feature::UncertainCheckpoint, "{report}");
     }

@@ -73,7 +73,7 @@ pub fn record(fixture: &Path, checkpoints: u64) {
     site.wait("the job finishes", || {
         (site.status(&finished)["state"] == "FINISHED").then_some(())
     });
-    site.call(&["cancel", &site.submit(&copy("canceled", ""))]);
+    site.call(&["job", "cancel", &site.submit(&copy("canceled", ""))]);
 
     write_lines(&site.path("input/1.csv"), orders(0..ORDERS_BEFORE));
     let job = site.submit(&script(if checkpoints > 100 { "10 ms" } else { "1 s" }));
@@ -99,7 +99,7 @@ pub fn resume(fixture: &Path) {
     write_lines(&site.path("input/2.csv"), rest);
     site.start("127.0.0.1", "");
 
-    let listed = site.call(&["list", "--format", "json"]);
+    let listed = site.call(&["job", "list", "--format", "json"]);
     let jobs: Vec<Value> = weir_tests::resume::parsed_text(&listed);
     let named = |name: &str| jobs.iter().find(|job| job["name"] == name).unwrap();
     assert_eq!(jobs.len(), 3, "{listed}");

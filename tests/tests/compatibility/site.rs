@@ -200,7 +200,7 @@ impl Site {
     #[track_caller]
     pub fn submit(&self, script: &str) -> String {
         write(&self.path("script.sql"), script);
-        self.call(&["run", "script.sql"])
+        self.call(&["job", "run", "script.sql"])
     }
 
     pub fn api(&self) -> Api {
@@ -252,7 +252,7 @@ impl Site {
     /// Stops a job with a savepoint, and returns the savepoint's directory.
     #[track_caller]
     pub fn stop(&self, job: &str) -> PathBuf {
-        let url = self.call(&["stop", job, "--savepoint", "savepoints"]);
+        let url = self.call(&["job", "stop", job, "--savepoint", "savepoints"]);
         url.trim_start_matches("file://").into()
     }
 

@@ -81,7 +81,15 @@ impl Stopped {
     fn diff(&self, edits: &[(&str, &str)], setting: Option<&str>) -> Said {
         let file = self.edited(edits);
         let setting = setting.map(|key| format!("--set={key}=true"));
-        let mut arguments = vec!["plan", &file, "--diff", &self.savepoint, "--format", "json"];
+        let mut arguments = vec![
+            "job",
+            "plan",
+            &file,
+            "--diff",
+            &self.savepoint,
+            "--format",
+            "json",
+        ];
         arguments.extend(setting.as_deref());
         weir_says(&arguments)
     }

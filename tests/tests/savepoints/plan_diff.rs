@@ -20,6 +20,7 @@ fn compare(case: &Case, edits: &[(&str, &str)]) -> Said {
     let shown = |path: &Path| path.display().to_string();
     let savepoint = shown(&newest(case.name));
     weir_says(&[
+        "job",
         "plan",
         &shown(&file),
         "--diff",

@@ -13,7 +13,7 @@ fn exported(path: &Path, operator: &str, table: &str) -> Vec<Value> {
     let file = folder.path().join("rows.json").display().to_string();
     let path = path.display().to_string();
     let operator = ["--operator", operator, "--table", table, "--output", &file];
-    weir_says(&[&["state", "export", &path][..], &operator].concat()).fine();
+    weir_says(&[&["job", "state", "export", &path][..], &operator].concat()).fine();
     parsed_text(&std::fs::read_to_string(file).unwrap())
 }
 
@@ -167,9 +167,10 @@ const UNDESCRIBED: &str = "1-first";
 fn a_snapshot_without_descriptions_says_so() {
     let path = case("group-aggregate").stored(UNDESCRIBED).join("snapshot");
     let path = path.display().to_string();
-    let listed = weir_says(&["state", "ls", &path]);
+    let listed = weir_says(&["job", "state", "ls", &path]);
     assert!(listed.fine().contains("not described"), "{listed:?}");
     weir_says(&[
+        "job",
         "state",
         "export",
         &path,
@@ -184,7 +185,7 @@ fn a_snapshot_without_descriptions_says_so() {
 #[test]
 fn ls_and_show_give_operators_tables_and_rows() {
     let path = newest("tumbling-window").display().to_string();
-    let listed = weir_says(&["state", "ls", &path, "--format", "json"]);
+    let listed = weir_says(&["job", "state", "ls", &path, "--format", "json"]);
     let listed = parsed_text(listed.fine());
     let of = |kind: &str| listed.iter().find(|o| o["kind"] == kind).unwrap();
     assert_eq!(of("source")["name"], "Source: orders");
@@ -196,7 +197,13 @@ fn ls_and_show_give_operators_tables_and_rows() {
     assert_eq!(counts, [("groups", 2), ("progress", 4)]);
 
     let shown = |more: &[&str]| {
-        let said = weir_says(&[&["state", "show", &path, "--format", "json"][..], more].concat());
+        let said = weir_says(
+            &[
+                &["job", "state", "show", &path, "--format", "json"][..],
+                more,
+            ]
+            .concat(),
+        );
         said.fine().lines().count()
     };
     assert_eq!(shown(&[]), 1 + 2 + 4);
@@ -204,7 +211,7 @@ fn ls_and_show_give_operators_tables_and_rows() {
         shown(&["--operator", "GlobalWindowAggregate", "--limit", "1"]),
         2
     );
-    weir_says(&["state", "show", &path, "--operator", "Nothing"])
+    weir_says(&["job", "state", "show", &path, "--operator", "Nothing"])
         .refuses(&["no operator 'Nothing'", "'GlobalWindowAggregate'"]);
 }
 
@@ -214,6 +221,7 @@ fn a_rows_file_of_parquet_is_written() {
     let path = newest("window-join").display().to_string();
     let output = folder.path().display().to_string();
     let arguments = [
+        "job",
         "state",
         "export",
         &path,
@@ -279,6 +287,7 @@ fn rows_in_flight_are_counted() {
     for version in versions(&IN_FLIGHT) {
         let path = manifest_folder(&IN_FLIGHT.stored(&version).join("snapshot"));
         let listed = weir_says(&[
+            "job",
             "state",
             "ls",
             &path.display().to_string(),
@@ -300,7 +309,8 @@ fn a_closed_pipe_ends_the_output_quietly() {
     for command in ["ls", "show"] {
         let (_, closed) = std::io::pipe().unwrap();
         let mut weir = weir_tests::process::weir();
-        weir.args(["state", command]).arg(newest("group-aggregate"));
+        weir.args(["job", "state", command])
+            .arg(newest("group-aggregate"));
         let output = weir.stdout(closed).output().unwrap();
         assert_eq!(output.status.code(), Some(141), "{output:?}");
         assert!(output.stderr.is_empty(), "{output:?}");

@@ -20,9 +20,6 @@ use crate::backfill::plan::{Plan, Vertices, previous_uid};
 use crate::backfill::sinks::{Route, Writer, widens};
 use crate::fit::REPLAY_UID_PREFIX;
 
-const REPLAY_GRAPH_VERSION: u32 = 3;
-/// Earlier task managers would take [`Mode::Additions`] for [`Mode::Discard`].
-const LETTERS_GRAPH_VERSION: u32 = 4;
 /// Bounds the work that a failure repeats.
 const CHECKPOINT_INTERVAL_MS: u64 = 30_000;
 /// The final checkpoint waits until the sinks have taken the whole difference.
@@ -70,7 +67,6 @@ pub fn graph(
     for route in &others {
         builder.add_gate(route, (&previous, &new), replay.is_last);
     }
-    let has_letters = !letters.is_empty();
     for route in letters {
         // The rows of other vertices reach no sink, and the previous version has written their letters.
         let written = others.iter().filter(|route| route.mode != Mode::Discard);
@@ -103,14 +99,8 @@ pub fn graph(
     }
     let plan = request.new.clone();
     Ok(v1::JobGraph {
-        format_version: plan
-            .format_version
-            .max(request.previous.format_version)
-            .max(if has_letters {
-                LETTERS_GRAPH_VERSION
-            } else {
-                REPLAY_GRAPH_VERSION
-            }),
+        // During a rolling upgrade, it runs on the task managers that can run both plans.
+        format_version: plan.format_version.max(request.previous.format_version),
         name: format!("{}{REPLAY_NAME_SUFFIX}", plan.name),
         vertices: builder.vertices,
         edges: builder.edges,

@@ -146,9 +146,8 @@ impl<'a> Plan<'a> {
 
     /// Whether an operator emits updates or deletions, or a sink gets them.
     pub fn is_updating<T>(self, node: Node<'a, T>) -> bool {
-        let properties = weir_job::properties::of_chain(self.graph, node.vertex);
-        let mut chain = node.vertex.chain.iter().zip(properties);
-        chain.any(|(operator, own)| operator.uid == node.operator.uid && own.is_updating())
+        let properties = node.operator.properties.as_ref();
+        properties.is_some_and(v1::OperatorProperties::is_updating)
     }
 
     pub fn source_location(self, source: &'a v1::Source) -> Table<'a> {

@@ -23,7 +23,7 @@ pub struct Reading<'a> {
     is_previous: bool,
     /// The source of the previous version whose positions apply. `None` for a new table.
     leader: Option<Source<'a>>,
-    /// It has no leader, but may read the data of a previous source under another name, such as a topic pattern.
+    /// No previous source matches, but it may read the data of one under another name, such as a topic pattern.
     may_be_renamed: bool,
     needs_history: bool,
     is_changelog: bool,

@@ -3,13 +3,13 @@
 
 use std::collections::BTreeSet;
 
-use weir_job::released::text::aggregate_function;
 use weir_layout::Table;
 use weir_layout::tables::{all_fields, schema_of};
 use weir_layout::wording::spelled_out;
 use weir_proto::v1;
 
 use crate::change::Change;
+use crate::text::aggregate_function;
 
 /// Returns `old` with the accumulator names of `new`, and one change for each edited call.
 ///

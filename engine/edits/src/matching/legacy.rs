@@ -5,7 +5,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use weir_dataflow::Result;
-use weir_job::released::text::row_fields;
 use weir_layout::describe::find;
 use weir_layout::tables::PACKED_ROW;
 use weir_proto::v1;
@@ -17,6 +16,7 @@ use super::{Context, Successor};
 use crate::identity::{label, table_names};
 use crate::meaning::used_columns;
 use crate::stage::{Input, Stage};
+use crate::text::row_fields;
 
 type Description = v1::OperatorDescription;
 

@@ -4,13 +4,13 @@
 
 use std::collections::BTreeSet;
 
-use weir_job::released::text::conjuncts;
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::flow::Flow;
 use crate::stage::Stage;
+use crate::text::conjuncts;
 
 /// `None` if that cannot be told.
 pub(super) fn has_same_filters(

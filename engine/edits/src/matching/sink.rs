@@ -2,8 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use weir_job::released::text::implies;
-use weir_job::released::text::{is_left_lookup, is_lookup};
 use weir_layout::compare::check_operator;
 use weir_layout::describe::find;
 use weir_layout::tables::PACKED_ROW;
@@ -22,6 +20,7 @@ use crate::definition::{Cause, Doubt, Past};
 use crate::identity::table_names;
 use crate::meaning::keeps_no_rows;
 use crate::stage::{Input, Stage};
+use crate::text::{implies, is_left_lookup, is_lookup};
 
 const STALE_ROWS: &str = "so rows that it has written would stay, even after their deletion";
 

@@ -1,6 +1,5 @@
 //! Changes stored expressions without decoding them.
 
-use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use arrow::datatypes::Field;
@@ -9,7 +8,7 @@ use weir_proto::v1;
 use weir_proto::v1::expression_node::{self as node, Binary, Kind};
 
 use super::writer::Writer;
-use super::{malformed, reader, version1};
+use super::{malformed, reader};
 use crate::error::{ExprError, Result};
 
 /// Repeated substitution can grow an expression exponentially.
@@ -97,7 +96,7 @@ pub(super) fn append<'a>(
     replacement: &dyn Fn(usize) -> Option<&'a v1::Expr>,
 ) -> Result<()> {
     let stored = stored(expr)?;
-    let types = reader::types(&stored)?;
+    let types = reader::types(stored)?;
     for node in &stored.nodes {
         let kind = node.kind.clone();
         let mut kind = kind.ok_or_else(|| malformed("unknown kind of node"))?;
@@ -125,11 +124,9 @@ pub(super) fn append<'a>(
     Ok(())
 }
 
-pub(super) fn stored(expr: &v1::Expr) -> Result<Cow<'_, v1::Expression>> {
-    Ok(match &expr.expression {
-        Some(expression) => Cow::Borrowed(expression),
-        None => Cow::Owned(version1::upgrade(&expr.physical)?),
-    })
+pub(super) fn stored(expr: &v1::Expr) -> Result<&v1::Expression> {
+    let unreadable = || malformed(format!("'{}' has no readable encoding", expr.text));
+    expr.expression.as_ref().ok_or_else(unreadable)
 }
 
 pub(super) fn finish(writer: Writer, text: String) -> v1::Expr {

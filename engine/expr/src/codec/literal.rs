@@ -96,7 +96,7 @@ fn integer(value: i64, data_type: &DataType) -> Option<S> {
 }
 
 /// The value of a batch with one column and one row.
-pub(super) fn only_value(batch: &RecordBatch) -> Result<S> {
+pub fn only_value(batch: &RecordBatch) -> Result<S> {
     match batch.columns() {
         [column] if batch.num_rows() == 1 => S::try_from_array(column, 0).map_err(malformed),
         _ => Err(malformed("a nested literal must have exactly one value")),

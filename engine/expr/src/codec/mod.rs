@@ -1,7 +1,7 @@
 //! Converts physical expressions to and from the messages that job graphs store.
 //!
 //! The format is Weir's own (`expression.proto`), because job graphs outlive the DataFusion version
-//! that planned them. [`version1`] reads the encoding of job graph version 1.
+//! that planned them.
 //!
 //! A function is stored by name, so it must keep its parameters (a pattern, a target type) in its
 //! arguments. Top-level field metadata is not stored, so a function must not depend on it.
@@ -13,7 +13,6 @@ mod operators;
 mod reader;
 #[cfg(test)]
 mod tests;
-mod version1;
 mod writer;
 
 use std::sync::Arc;
@@ -23,6 +22,8 @@ use datafusion_physical_expr::PhysicalExpr;
 use weir_proto::v1;
 
 use crate::error::{ExprError, Result};
+pub use literal::only_value;
+pub use writer::Writer;
 
 /// Evaluation is recursive, so nesting is limited. A chain of one binary operator is one level.
 const MAX_DEPTH: usize = 128;
@@ -37,12 +38,12 @@ pub fn encode(expr: &Arc<dyn PhysicalExpr>, text: impl Into<String>) -> Result<v
     Ok(edit::finish(writer, text.into()))
 }
 
-/// Decodes an expression of any job graph version. `schema` is the input that it was planned for.
+/// Decodes an expression. `schema` is the input that it was planned for.
 ///
 /// # Errors
 /// If the message is malformed, or names an unknown function.
 pub fn decode(expr: &v1::Expr, schema: &Schema) -> Result<Arc<dyn PhysicalExpr>> {
-    reader::read(edit::stored(expr)?.as_ref(), schema)
+    reader::read(edit::stored(expr)?, schema)
 }
 
 fn malformed(reason: impl std::fmt::Display) -> ExprError {

@@ -167,18 +167,6 @@ fn malformed_expressions_are_refused() {
 }
 
 #[test]
-fn malformed_version_1_bytes_are_refused() {
-    for bytes in [&[][..], &[255, 1, 2]] {
-        let stored = v1::Expr {
-            physical: bytes.to_vec().into(),
-            ..v1::Expr::default()
-        };
-        let decoded = decode(&stored, &input());
-        assert!(matches!(decoded, Err(ExprError::Decode(_))));
-    }
-}
-
-#[test]
 fn the_field_of_a_null_row_is_null() {
     let fields = Fields::from(vec![Field::new("x", DataType::Int64, true)]);
     let values: ArrayRef = Arc::new(Int64Array::from(vec![1, 2]));

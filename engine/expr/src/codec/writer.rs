@@ -20,7 +20,7 @@ type Expr = Arc<dyn PhysicalExpr>;
 
 /// Collects nodes in postfix order, and the distinct types that they use.
 #[derive(Default)]
-pub(super) struct Writer {
+pub struct Writer {
     nodes: Vec<ExpressionNode>,
     types: Vec<DataType>,
 }
@@ -40,7 +40,7 @@ impl Writer {
     }
 
     /// Appends a node whose operands are the last `operands` subtrees.
-    pub(super) fn push(&mut self, kind: Kind, operands: usize) {
+    pub fn push(&mut self, kind: Kind, operands: usize) {
         self.nodes.push(ExpressionNode {
             operands: operands as u32,
             kind: Some(kind),
@@ -51,7 +51,8 @@ impl Writer {
         self.nodes.len()
     }
 
-    pub(super) fn type_index(&mut self, data_type: &DataType) -> u32 {
+    /// The number by which nodes refer to the type.
+    pub fn type_index(&mut self, data_type: &DataType) -> u32 {
         let known = self.types.iter().position(|known| known == data_type);
         known.unwrap_or_else(|| {
             self.types.push(data_type.clone());
@@ -59,14 +60,16 @@ impl Writer {
         }) as u32
     }
 
-    pub(super) fn literal(&mut self, value: &ScalarValue) -> Result<Kind> {
+    /// The node of a constant, to be pushed.
+    pub fn literal(&mut self, value: &ScalarValue) -> Result<Kind> {
         Ok(Kind::Literal(node::Literal {
             r#type: self.type_index(&value.data_type()),
             value: literal::write(value)?,
         }))
     }
 
-    pub(super) fn finish(self) -> Expression {
+    /// The expression whose root is the last node.
+    pub fn finish(self) -> Expression {
         let fields = self.types.into_iter().enumerate();
         let fields: Vec<Field> = fields
             .map(|(index, data_type)| Field::new(index.to_string(), data_type, true))

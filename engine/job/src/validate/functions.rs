@@ -15,22 +15,16 @@ pub(super) fn graph(graph: &JobGraph) -> Result<(), Refusal> {
             _ => functions.len(),
         };
         let invalid = |reason| format!("operator '{}' {reason}", operator.name);
-        if functions.iter().any(|function| function.is_java())
-            && (graph.format_version < 3 || graph.java.is_none())
-        {
-            return Err(invalid(
-                "requires job graph format 3 and a Java environment",
-            ));
+        if functions.iter().any(|function| function.is_java()) && graph.java.is_none() {
+            return Err(invalid("requires a Java environment"));
         }
         if mixes_languages(kind) {
             return Err(invalid("calls both Java and Python functions"));
         }
         let needs_python =
             functions.iter().any(|function| !function.is_java()) || functions.is_empty();
-        if needs_python && (graph.format_version < 2 || graph.python.is_none()) {
-            return Err(invalid(
-                "requires job graph format 2 and a Python environment",
-            ));
+        if needs_python && graph.python.is_none() {
+            return Err(invalid("requires a Python environment"));
         }
         let runnable = functions
             .iter()

@@ -9,8 +9,6 @@ use weir_proto::v1::{self, Partitioning};
 use super::Refusal;
 use crate::hosted;
 
-/// Job managers and task managers that read only older formats know no hosted operators.
-pub const HOSTED_GRAPH_FORMAT: u32 = 2;
 const ARTIFACTS_MAX: usize = 1000;
 const FILE_NAME_BYTES_MAX: usize = 255;
 /// The graph is stored in the Raft log.
@@ -26,9 +24,7 @@ pub(super) fn graph(graph: &v1::JobGraph) -> Result<(), Refusal> {
     let Some(job) = &graph.hosted else {
         return Ok(());
     };
-    let problem = if graph.format_version < HOSTED_GRAPH_FORMAT {
-        format!("needs job graph format {HOSTED_GRAPH_FORMAT} or newer")
-    } else if graph.python.is_some() {
+    let problem = if graph.python.is_some() {
         "cannot call Weir's Python functions".to_owned()
     } else if job.flink_version.is_empty() || job.plan.is_none() {
         "needs a Flink version and a plan".to_owned()
@@ -128,7 +124,6 @@ mod tests {
     fn malformed_programs_are_refused_with_the_reason() {
         type Change = fn(&mut v1::JobGraph);
         let cases: [(Change, &str); 9] = [
-            (|g| g.format_version = 1, "format 2"),
             (|g| g.hosted = None, "mixes Flink's operators"),
             (|g| g.hosted.as_mut().unwrap().plan = None, "and a plan"),
             (|g| g.vertices[0].max_parallelism = 1 << 20, "above 32768"),

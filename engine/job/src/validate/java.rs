@@ -6,17 +6,11 @@ use weir_proto::v1::{self, Partitioning, operator::Kind};
 
 use super::{Refusal, artifacts};
 
-/// Older task managers would ignore the jars.
-const JAVA_GRAPH_FORMAT: u32 = 3;
-
 pub(super) fn graph(graph: &v1::JobGraph) -> Result<(), Refusal> {
     let problem = match &graph.java {
         None if graph.jars().next().is_none() => return Ok(()),
         None => "needs a class path".to_owned(),
         Some(_) if graph.hosted.is_some() => "cannot also be a Flink program".to_owned(),
-        Some(_) if graph.format_version < JAVA_GRAPH_FORMAT => {
-            format!("needs job graph format {JAVA_GRAPH_FORMAT} or newer")
-        }
         Some(_) if !has_bridges(graph) => {
             "needs one FORWARD edge between each of their tables and its hosted vertices".to_owned()
         }
@@ -74,7 +68,6 @@ mod tests {
         assert_refused("Flink program", |job| {
             job.hosted = Some(v1::HostedJob::default())
         });
-        assert_refused("format 3", |job| job.format_version = 2);
         assert_refused("FORWARD", |job| {
             job.edges[0].set_partitioning(Partitioning::Rebalance)
         });

@@ -20,7 +20,6 @@ use crate::error::{Result, SqlError};
 use crate::java::{HOSTED, JavaResolver, functions_of, question_key};
 use crate::options::{SessionOptions, is_of_iceberg};
 
-const GRAPH_VERSION: u32 = 3;
 /// The cost of a new question, in steps of the planning budget.
 const STEPS_PER_QUESTION: usize = 1000;
 /// What Flink needs to compute a table's watermark.
@@ -176,7 +175,6 @@ impl ClassPath {
         };
         environment.flink_version = self.flink_version(environment.connectors.first())?;
         graph.java = Some(Box::new(environment));
-        graph.format_version = graph.format_version.max(GRAPH_VERSION);
         Ok(())
     }
 

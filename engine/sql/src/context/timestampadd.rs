@@ -1,6 +1,6 @@
 //! Decides whether a time bound written with TIMESTAMPADD makes an interval join.
 //!
-//! Release 0.1.0 ran such a join as a regular join, and its savepoints must restore. A statement is therefore planned with regular joins first, and
+//! Such a query must keep its operators, their UIDs and its late rows. A statement is therefore planned with regular joins first, and
 //! with interval joins only if that fails, for example because a window or an append-only sink follows.
 
 use std::cell::Cell;

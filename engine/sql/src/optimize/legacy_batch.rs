@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use datafusion_common::ScalarValue;
-use weir_common::settings::LEGACY_BATCH_OVER;
 use weir_dataflow::agg::PYTHON;
 use weir_dataflow::types::{LogicalField, LogicalType};
+use weir_proto::v1::BatchPlan;
 
 use super::batch::{has_row_for_no_input, one_row, rewrite_one};
 use crate::context::PlanContext;
@@ -14,7 +14,7 @@ use crate::rel::expr::{column, literal_expr};
 use crate::rel::{Rel, RelOp, RelRef, WindowSource, extended, walk};
 
 pub(super) fn rewrite(context: &PlanContext<'_>, rel: &RelRef) -> Result<RelRef> {
-    let has_streaming_over = context.options.value(&LEGACY_BATCH_OVER);
+    let has_streaming_over = context.options.batch_plan == BatchPlan::StreamingOver;
     walk::try_bottom_up(rel, |rel| match rel.op {
         RelOp::Over(_) | RelOp::Rank(_) if has_streaming_over => Ok(rel),
         _ => with_complete_groups(context, &rel)?.map_or_else(|| rewrite_one(context, rel), Ok),

@@ -15,7 +15,8 @@ pub(super) fn job(context: &PlanContext<'_>, plan: &PhysicalPlan, name: &str) ->
     let options = context.options;
     let (vertices, edges) = graph::build(&plan.nodes);
     let mut graph = v1::JobGraph {
-        format_version: graph::format_version(&plan.nodes),
+        format_version: weir_proto::JOB_GRAPH_VERSION,
+        batch_plan: options.batch_plan.into(),
         vertices,
         edges,
         bounded: plan.is_bounded(),

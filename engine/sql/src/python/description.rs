@@ -80,7 +80,10 @@ impl Signature {
     }
 
     pub fn is_aggregate(&self) -> bool {
-        is_aggregate(&self.function)
+        matches!(
+            self.function.kind(),
+            Kind::Aggregate | Kind::PandasAggregate
+        )
     }
 
     pub fn check_argument_count(&self, given: usize) -> Result<()> {
@@ -98,10 +101,6 @@ impl Signature {
             self.name()
         )))
     }
-}
-
-pub(crate) fn is_aggregate(function: &v1::PythonFunction) -> bool {
-    matches!(function.kind(), Kind::Aggregate | Kind::PandasAggregate)
 }
 
 fn parse_type(role: &str, text: &str) -> Result<LogicalType> {

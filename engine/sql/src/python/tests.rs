@@ -332,8 +332,7 @@ fn a_compiled_plan_keeps_its_functions_and_files() {
         &mut session(),
         &format!("EXECUTE PLAN '{}'", file.display()),
     );
-    let mut direct = graph(compiling, insert);
-    weir_job::properties::remove_implied(&mut direct);
+    let direct = graph(compiling, insert);
     assert_eq!(
         (executed.vertices, executed.python),
         (direct.vertices, direct.python)

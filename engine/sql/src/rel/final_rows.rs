@@ -2,7 +2,7 @@
 //!
 //! An aggregation, a rank or a join needs no operator for that, because it can hold its own output. The changes of a table do.
 
-use weir_common::settings::{LEGACY_BATCH_OVER, LEGACY_BATCH_UPDATES};
+use weir_proto::v1::BatchPlan;
 
 use super::walk::{self, with_inputs};
 use super::{JoinShape, Rel, RelOp, RelRef, sorted};
@@ -10,9 +10,7 @@ use crate::options::SessionOptions;
 
 /// Whether no operator of the job receives updates from another one.
 pub(crate) fn is_required(options: &SessionOptions) -> bool {
-    options.is_batch()
-        && !options.value(&LEGACY_BATCH_UPDATES)
-        && !options.value(&LEGACY_BATCH_OVER)
+    options.is_batch() && options.batch_plan == BatchPlan::Final
 }
 
 /// The rows that remain of a bounded relation.

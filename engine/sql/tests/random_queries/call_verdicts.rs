@@ -64,10 +64,3 @@ fn reading_non_numeric_numbers_changes_the_input() {
         &[(TOTALS, edit, "allow-non-numeric-numbers")],
     );
 }
-
-#[test]
-fn graphs_that_older_task_managers_would_misread_have_version_4() {
-    let version = |insert: &str| plan(&format!("{TABLES}{insert}")).format_version;
-    assert_eq!([FIELD, COLUMN, PREVIOUS].map(version), [4; 3]);
-    assert!(version(&PREVIOUS.replace("IGNORE", "RESPECT")) < 4);
-}

@@ -220,11 +220,10 @@ impl Members {
         slots.min(self.quota_of_owner(owner, PoolName::parse(pool).profile))
     }
 
-    /// The address of the pool's task manager with the most free slots that can run this graph format.
-    pub fn least_used(&self, pool: &str, graph_format: u32) -> Option<&str> {
+    /// The address of the pool's task manager with the most free slots.
+    pub fn least_used(&self, pool: &str) -> Option<&str> {
         let usable = self.iter().filter(|(id, it)| self.serves(id, it, pool));
-        let capable = usable.filter(|(_, it)| it.max_job_graph_version >= graph_format);
-        let (_, member) = capable.max_by_key(|(id, _)| self.free_slots(id))?;
+        let (_, member) = usable.max_by_key(|(id, _)| self.free_slots(id))?;
         Some(&member.address)
     }
 

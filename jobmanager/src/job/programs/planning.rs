@@ -5,9 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tonic::Code;
-use weir_common::backoff::Backoff;
 use weir_common::ids::JobId;
-use weir_job::validate::HOSTED_GRAPH_FORMAT;
+use weir_common::retry::Retry;
 use weir_proto::v1;
 
 use crate::cluster::members::Tenant;
@@ -182,7 +181,7 @@ async fn send(
             }
             Code::InvalidArgument | Code::FailedPrecondition => return Err(status.into()),
             Code::Unavailable | Code::Unknown | Code::Cancelled if tries < TRIES => {
-                tokio::time::sleep(Backoff::CALLS.delay_jittered(tries + 2)).await;
+                tokio::time::sleep(Retry::CALLS.delay(tries + 2)).await;
             }
             _ => {
                 return Err(Problem::new(
@@ -228,8 +227,6 @@ impl Planner<'_> {
     fn choose(&self) -> Option<String> {
         let members = self.jobs.cluster.members();
         let pool = members.pool_for(self.tenant);
-        members
-            .least_used(&pool, HOSTED_GRAPH_FORMAT)
-            .map(str::to_owned)
+        members.least_used(&pool).map(str::to_owned)
     }
 }

@@ -12,7 +12,7 @@ use super::draft::shortened;
 use super::uncertain::settle_uncertainty;
 use super::world::Pass;
 use super::world::failure;
-use super::{Effect, Outcome, REPAIR_GRAPH_VERSION, record};
+use super::{Effect, Outcome, record};
 use crate::spec::SpecExt as _;
 
 /// A start is reported as failed after so many failures in a row. The job keeps trying.
@@ -169,7 +169,6 @@ impl Pass<'_> {
         }
         if from.event_time_reset.is_some() {
             graph.event_time_reset = from.event_time_reset;
-            graph.format_version = graph.format_version.max(REPAIR_GRAPH_VERSION);
         }
         let job = v1::NewJob {
             job_id: self.world.new_job_id.to_owned(),

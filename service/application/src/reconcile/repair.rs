@@ -12,8 +12,6 @@ use super::draft::shortened;
 use super::ledger;
 use super::world::Pass;
 
-/// Task managers that run only earlier job graph versions would ignore a repair.
-pub const REPAIR_GRAPH_VERSION: u32 = 3;
 const SKIPPED_RECORDS_MAX: usize = 100;
 
 /// The reason of the operation.

@@ -47,13 +47,10 @@ fn word(remedy: &Remedy, run: &str) -> Option<String> {
         // RollbackApplication has no such parameter.
         Action::ChooseVersion => String::new(),
         Action::AddCode => "add code with UpdateApplication".to_owned(),
-        Action::DeployScript => "send the script with UpdateApplication".to_owned(),
+        Action::DeployScript | Action::PlanUpdates => "send the script with UpdateApplication".to_owned(),
         Action::HostScript => "to keep the state of a SQL script, name its jars by s3:// URLs and \
                                begin it with `SET 'table.exec.planner' = 'flink';`"
             .to_owned(),
-        Action::PlanUpdates => {
-            "begin the script with `SET 'table.exec.legacy-batch-updates' = 'true';`".to_owned()
-        }
         Action::CorrectOrStop => {
             "call UpdateApplication with a correction, or StopApplication".to_owned()
         }

@@ -180,6 +180,7 @@ mod tests {
             ..Default::default()
         };
         let previous = Previous {
+            stored: Default::default(),
             record: &record,
             version: &version,
             plan,

@@ -8,20 +8,22 @@ use weir_common::config::ProfileGrant;
 use weir_common::problem::Action;
 use weir_common::settings::PARALLELISM;
 use weir_job::artifacts;
-use weir_job::properties::is_same_plan;
 use weir_proto::v1;
+use weir_upgrade::{is_earlier, is_same_plan};
 
 use crate::context::Candidate;
 use crate::error::Result;
 use crate::files::{Artifacts, StoredFiles};
 use crate::script::{Script, settings_of};
-use crate::settings::{Settings, checkpoint_fields};
+use crate::settings::{Plan, Settings, checkpoint_fields};
 use crate::source::Source;
 use crate::state::State;
 use crate::version::{Planned, Previous};
 
 const OUTDATED: &str = "the shared catalog or another input of the planner has changed since the \
                         script was planned";
+const OF_EARLIER_RELEASE: &str = "the unchanged script keeps the plan of an earlier release, which lacks the corrections of this one \
+                                  and later changes of the shared catalog; to plan it again, change the script, if only by a comment";
 
 pub enum StoredPlan {
     /// Planning again changes only what the request changes.
@@ -56,6 +58,7 @@ pub async fn decide(
         settings: Settings {
             spec: old_spec,
             key_groups: Some(key_groups),
+            batch_plan: previous.plan.batch_plan(),
             parallelism: old_spec.parallelism,
             ..settings
         },
@@ -80,18 +83,50 @@ pub async fn decide(
     plan.warnings.push(format!(
         "{OUTDATED}; the application keeps its plan until you deploy the script again"
     ));
+    Ok(StoredPlan::Kept(Box::new(kept(plan, text, previous)?)))
+}
+
+/// Replaces the plan of an unchanged script by the one of an earlier release, so that an upgrade restarts no job.
+pub fn across_releases(
+    candidate: Candidate<'_>,
+    source: &Source,
+    planned: Planned,
+    previous: &Previous<'_>,
+) -> Result<Planned> {
+    let (new, old) = (planned.graph(), &previous.plan);
+    let is_unchanged = source.sha256() == previous.version.code_sha256
+        && source.code.python_sha256 == previous.version.python_sha256()
+        && (&new.python, &new.java) == (&old.python, &old.java)
+        && !affects_planning(previous.version, candidate.spec);
+    let is_native = new.hosted.is_none() && old.hosted.is_none();
+    let applies = is_earlier(old) && !is_earlier(new) && is_native && is_unchanged;
+    let Some(text) = source.script.as_ref().filter(|_| applies) else {
+        return Ok(planned);
+    };
+    let settings = settings_of(candidate, Some(old.max_parallelism));
+    let Ok(mut plan) = settings.rescale(old.clone(), previous.version.parallelism) else {
+        return Ok(planned);
+    };
+    if planned.same_plan_as.is_none() {
+        plan.warnings.push(OF_EARLIER_RELEASE.to_owned());
+    }
+    kept(plan, text, previous)
+}
+
+fn kept(mut plan: Plan, script: &str, previous: &Previous<'_>) -> Result<Planned> {
     let directory = previous.record.directory_of(previous.version);
     let python_files = artifacts::of_python(&mut plan.graph)
         .into_iter()
         .map(|file| &*file);
     let artifacts = Artifacts {
         stored: StoredFiles::new(&directory, python_files),
-        files: vec![text.clone().into()],
+        files: vec![script.to_owned().into()],
     };
-    Ok(StoredPlan::Kept(Box::new(Planned {
+    let planned = Planned {
         same_plan_as: Some(previous.version.number),
         ..Planned::new(plan, artifacts)?
-    })))
+    };
+    planned.reusing(Some(previous))
 }
 
 /// Whether `new` differs from the version's spec in more than a rescale and the fields that the planner does not read.

@@ -16,9 +16,8 @@ use weir_job::rescale::Rescale;
 use weir_proto::v1;
 
 use super::{Code, Plan, STORAGE, Settings, conflict, is_managed, use_autoscaling};
+use crate::upgrade::{PRECEDENCE, lacks_precedence};
 
-/// Whose default parallelism counts if the program sets one too. Plans of release 0.1.0 lack it, and follow the application's.
-const PRECEDENCE: &str = "parallelism.precedence";
 const PROGRAM: &str = "program";
 const APPLICATION: &str = "application";
 
@@ -29,7 +28,7 @@ pub struct ProgramSettings<'a> {
     fields: v1::ApplicationSpec,
     /// Without the application's own parallelism.
     program: v1::Program,
-    /// For the plan. `None` keeps the rule of release 0.1.0.
+    /// For the plan. `None` if the earlier plan has none.
     precedence: Option<&'a str>,
 }
 
@@ -302,15 +301,13 @@ fn precedence<'a>(
     kind: v1::program::Kind,
     earlier: Option<&v1::JobGraph>,
 ) -> Result<Option<&'a str>, SpecError> {
-    let is_released =
-        |plan: &v1::JobGraph| plan.hosted.is_some() && !plan.options.contains_key(PRECEDENCE);
     Ok(match spec.settings.get(PRECEDENCE).map(String::as_str) {
         Some(chosen @ (PROGRAM | APPLICATION)) => Some(chosen),
         Some(_) => {
             let message = format!("expected '{PROGRAM}' or '{APPLICATION}'");
             return Err(SpecError::new(&["settings", PRECEDENCE], message));
         }
-        None if earlier.is_some_and(is_released) => None,
+        None if earlier.is_some_and(lacks_precedence) => None,
         // As for a script that runs natively.
         None if kind == v1::program::Kind::Sql => Some(APPLICATION),
         None => Some(PROGRAM),

@@ -8,11 +8,11 @@ use weir_proto::v1;
 use weir_proto::v1::restore::Kind;
 use weir_snapshot::{ManifestError, SnapshotError};
 
-use super::{Content, State, check_restore, is_latest, undescribed};
+use super::{Content, State, check_restore, is_latest};
 use crate::context::Context;
 use crate::error::{Error, Result};
-use crate::ledger;
 use crate::storage::Storage;
+use crate::{ledger, upgrade};
 
 /// Whether a job that starts from the point continues the application's output.
 pub(crate) fn is_latest_point(context: Context<'_>, point: &v1::RestorePoint) -> bool {
@@ -97,15 +97,8 @@ impl State {
             (_, version) => format!("the state of version {version}"),
         };
         let mut state = Self::at_point(context, &point, origin).await?;
-        if let Content::Weir(manifest) = &mut state.content
-            && weir_edits::lacks_parameters(manifest)
-            && let Some(writer) = record
-                .version(point.version)
-                .filter(|writer| writer.is_planned())
-        {
-            let plan = context.load_plan(record, writer).await?;
-            weir_edits::add_parameters(manifest, &plan, context.connectors)
-                .map_err(|error| undescribed(writer.number, &error))?;
+        if let Content::Weir(manifest) = &mut state.content {
+            upgrade::manifest(context, record, point.version, manifest).await?;
         }
         Ok(Some(state))
     }

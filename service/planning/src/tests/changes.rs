@@ -382,7 +382,14 @@ async fn a_dry_run_warns_of_failed_connections_and_other_writers() {
 async fn an_unchanged_plan_of_an_earlier_release_keeps_its_hash() {
     let mut service = Service::running(COUNT).await;
     let mut released = service.plan().await;
-    weir_job::properties::remove(&mut released);
+    released.format_version = 4;
+    for operator in released
+        .vertices
+        .iter_mut()
+        .flat_map(|vertex| &mut vertex.chain)
+    {
+        operator.properties = None;
+    }
     let encoded = prost::Message::encode_to_vec(&released);
     let hash = weir_job::artifacts::sha256(&encoded);
     service.files.lock().insert(hash.clone(), encoded.into());

@@ -180,7 +180,7 @@ pub fn record_unaligned(fixture: &Path) {
         newest.is_some_and(|checkpoint| checkpoint["in_flight_bytes"].as_u64() > Some(0))
     };
     site.wait_for_status(&job, "a checkpoint has in-flight rows", has_rows_in_flight);
-    site.call(&["cancel", &job]);
+    site.call(&["job", "cancel", &job]);
     assert!(has_rows_in_flight(&site.status(&job)));
     site.save(&["checkpoints", "output"], fixture);
 }

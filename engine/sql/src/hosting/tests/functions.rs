@@ -21,7 +21,7 @@ fn each_call_has_its_own_signature() {
     let graph = graph(&mut session(), query);
     let types = Vec::from_iter(functions_of(&graph).map(|function| function.result_type.as_str()));
     assert_eq!(types, ["STRING", "BIGINT NOT NULL"]);
-    assert_eq!((graph.format_version, graph.python), (3, None));
+    assert_eq!(graph.python, None);
     let java = graph.java.unwrap();
     assert_eq!((java.flink_version.as_str(), java.jars.len()), ("2.3", 1));
 }

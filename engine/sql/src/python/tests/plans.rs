@@ -187,7 +187,6 @@ fn operator_identities_do_not_depend_on_the_code() {
 /// The operators that call Python.
 fn callers(session: &mut Session, query: &str) -> Vec<String> {
     let graph = graph(session, query);
-    assert_eq!(graph.format_version, 3);
     weir_job::Job::try_from(graph.clone()).unwrap();
     let calls = |operator: &&v1::Operator| {
         !operator

@@ -17,6 +17,7 @@ fn in_service<'a>(spec: &'a v1::ApplicationSpec, job_defaults: &'a Options) -> S
         spec,
         job_defaults,
         key_groups: None,
+        batch_plan: v1::BatchPlan::Final,
         parallelism: spec.parallelism,
     }
 }

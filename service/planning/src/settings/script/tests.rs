@@ -52,6 +52,7 @@ impl Case {
             spec: &self.spec,
             job_defaults: &self.job_defaults,
             key_groups: self.key_groups,
+            batch_plan: v1::BatchPlan::Final,
             parallelism: self.spec.parallelism,
         };
         let defaults = SessionDefaults {
