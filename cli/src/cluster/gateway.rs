@@ -62,15 +62,10 @@ pub async fn run(
     interrupts: &mut Interrupts,
 ) -> anyhow::Result<()> {
     let url = listener.url();
-    let ended = match listener.serve(handle.api(), probes, weir_dashboard::file) {
-        Ok(server) => {
-            tracing::info!(url, "serving the HTTP gateway");
-            let ended = roles::until_ended(&mut handle, interrupts).await;
-            server.shutdown().await;
-            ended
-        }
-        Err(error) => Err(error.into()),
-    };
+    let server = listener.serve(handle.api(), probes, weir_dashboard::file);
+    tracing::info!(url, "serving the HTTP gateway");
+    let ended = roles::until_ended(&mut handle, interrupts).await;
+    server.shutdown().await;
     handle.shutdown().await;
     ended
 }

@@ -1,25 +1,7 @@
 //! `weir session`: holds the SQL session of the Python client, which starts it as a child process.
 //!
-//! Standard input is a listening Unix socket in a private directory. A connection carries one request and its replies (`wire`), and
-//! closing it cancels the request. Both sides ship in one wheel, so the protocol is not versioned.
-//!
-//! | Request | Replies |
-//! | --- | --- |
-//! | `hello` | The cluster's address |
-//! | `execute` | One per statement, then `end`. A query is only planned. |
-//! | `fetch` | The job ID of a planned query, its rows as Arrow IPC, then `end` |
-//! | `inline` | The script with its parameters as literals |
-//! | `register_function` | `end` |
-//! | `wait` | A job's summary once it has ended |
-//! | `finish` | `end`, once the embedded cluster's INSERT jobs have committed their output |
-
-mod execute;
-mod fetch;
-mod final_rows;
-mod output;
-mod parameters;
-mod state;
-mod wire;
+//! It serves `SqlService` in the Connect protocol, and passes calls of other services to the cluster. Standard input is the
+//! listening Unix socket, in a private directory.
 
 use std::os::fd::AsFd;
 use std::path::Path;
@@ -27,26 +9,27 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
+use axum::extract::{DefaultBodyLimit, Request};
 use clap::Args;
 use nix::unistd::getppid;
-use serde_json::json;
-use tokio::net::{UnixListener, UnixStream};
-use tokio::runtime::Handle;
-use tokio::sync::watch;
+use tokio::net::UnixListener;
+use tokio::signal::unix::{SignalKind, signal};
+use weir_access::Principal;
+use weir_client::Client;
 use weir_common::config::Config;
+use weir_proto::v1::sql_service_server::SqlServiceServer;
+use weir_session::{JavaProvider, Remains, SqlApi};
+use weir_sql::java::JavaResolver;
 
 use crate::args::{ResultMode, RowFormat, SqlCommand, parallelism};
 use crate::client::embedded::EmbeddedCluster;
-use crate::develop::sql;
+use crate::code::java;
+use crate::develop::sql::{self, Job, SqlShell};
 use crate::process::Interrupts;
-use state::State;
-use wire::{Peer, Request};
 
 const PARENT_POLL: Duration = Duration::from_millis(100);
-/// How long requests may take to cancel their jobs on exit.
-const CANCEL_TIMEOUT: Duration = Duration::from_secs(10);
-/// Syntax trees are cloned and dropped recursively, as on the main thread of `weir sql`.
-const STACK_BYTES: usize = 8 << 20;
+/// A pickled function can be large.
+const REQUEST_BYTES_MAX: usize = 1 << 30;
 
 #[derive(Debug, Clone, Args)]
 pub struct SessionArgs {
@@ -64,11 +47,12 @@ pub struct SessionArgs {
     settings: Vec<String>,
 }
 
-/// Runs until SIGTERM or the end of the parent.
+/// Runs until SIGTERM or the end of the parent. After SIGUSR1, it first lets the embedded cluster's INSERT jobs commit their output.
 pub async fn run(mut config: Config, args: SessionArgs) -> anyhow::Result<()> {
     let mut interrupts = Interrupts::catch()?;
     let listener =
         inherited_listener().context("standard input must be a listening Unix socket")?;
+    let address = listener.local_addr()?;
     let command = SqlCommand {
         file: None,
         execute: None,
@@ -83,20 +67,17 @@ pub async fn run(mut config: Config, args: SessionArgs) -> anyhow::Result<()> {
         quiet: true,
     };
     let embedded = sql::start_embedded(&mut config, &command).await?;
-    let (exiting, _) = watch::channel(false);
-    let served = tokio::select! {
-        served = serve(config, &command, embedded.as_ref(), &listener, &exiting) => served,
-        () = interrupts.next() => Ok(()),
-        () = orphaned(args.parent) => Ok(()),
+    let ended = async {
+        tokio::select! {
+            () = interrupts.next() => {}
+            () = orphaned(args.parent) => {}
+        }
     };
-    exiting.send_replace(true);
-    tokio::time::timeout(CANCEL_TIMEOUT, exiting.closed())
-        .await
-        .ok();
+    let served = serve(config, &command, embedded.as_ref(), listener, ended).await;
     if let Some(embedded) = embedded {
         embedded.shutdown().await;
     }
-    remove_directory(&listener);
+    remove_directory(address.as_pathname());
     served
 }
 
@@ -118,15 +99,12 @@ async fn orphaned(parent: i32) {
 }
 
 /// A parent that was killed cannot delete the socket's directory, which also holds its registered tables.
-fn remove_directory(listener: &UnixListener) {
-    let Ok(address) = listener.local_addr() else {
-        return;
-    };
+fn remove_directory(socket: Option<&Path>) {
     let is_own = |directory: &&Path| {
         let name = directory.file_name().unwrap_or_default();
         name.to_string_lossy().starts_with("weir-session-")
     };
-    if let Some(directory) = address.as_pathname().and_then(Path::parent).filter(is_own) {
+    if let Some(directory) = socket.and_then(Path::parent).filter(is_own) {
         std::fs::remove_dir_all(directory).ok();
     }
 }
@@ -135,74 +113,79 @@ async fn serve(
     config: Config,
     command: &SqlCommand,
     embedded: Option<&EmbeddedCluster>,
-    listener: &UnixListener,
-    exiting: &watch::Sender<bool>,
+    listener: UnixListener,
+    ended: impl Future<Output = ()>,
 ) -> anyhow::Result<()> {
+    let mut ended = std::pin::pin!(ended);
+    let mut finishing = signal(SignalKind::user_defined1())?;
     let java = sql::java_resolver(&config, command)?;
-    let shell =
-        sql::open_shell(config, command, true, embedded, java, Interrupts::catch()?).await?;
-    let state = Arc::new(State::new(shell, embedded));
-    loop {
-        let connection = match listener.accept().await {
-            Ok((connection, _)) => connection,
-            Err(error) => {
-                tracing::error!("cannot accept a request: {error}");
-                tokio::time::sleep(PARENT_POLL).await;
-                continue;
-            }
-        };
-        let (state, exiting, runtime) = (state.clone(), exiting.subscribe(), Handle::current());
-        // A thread per request, because planning blocks.
-        let thread = std::thread::Builder::new()
-            .name("weir-request".to_owned())
-            .stack_size(STACK_BYTES);
-        if let Err(error) =
-            thread.spawn(move || runtime.block_on(answer(&state, connection, exiting)))
-        {
-            tracing::error!("cannot start a thread for a request: {error}");
-        }
+    let opened = sql::open_shell(config, command, true, embedded, java, Interrupts::catch()?);
+    let shell = tokio::select! {
+        biased;
+        () = &mut ended => return Ok(()),
+        shell = opened => shell?,
+    };
+    let (cluster, java) = (
+        shell.runner.client.clone(),
+        Arc::new(Java(shell.java.clone())),
+    );
+    let api = Arc::new(SqlApi::local(cluster.clone(), shell.session.clone(), java));
+    tokio::spawn(axum::serve(listener, routes(api.clone(), cluster.client)).into_future());
+    let finishes = tokio::select! {
+        _ = finishing.recv() => true,
+        () = &mut ended => false,
+    };
+    let remains = api.shut_down().await;
+    let Some(embedded) = embedded.filter(|_| finishes) else {
+        return Ok(());
+    };
+    tokio::select! {
+        biased;
+        () = ended => Ok(()),
+        finished = finish_jobs(shell, remains, embedded) => finished,
     }
 }
 
-async fn answer(state: &State, connection: UnixStream, exiting: watch::Receiver<bool>) {
-    let Ok((request, mut peer)) = wire::accept(connection, exiting).await else {
-        return;
+fn routes(api: Arc<SqlApi>, cluster: Client) -> axum::Router {
+    let sessions = SqlServiceServer::from_arc(api).max_decoding_message_size(REQUEST_BYTES_MAX);
+    let sessions = Client::local(sessions);
+    let direct = move |mut request: Request| {
+        let is_sql = request.uri().path().starts_with("/api/weir.v1.SqlService/");
+        let client = if is_sql { &sessions } else { &cluster };
+        request.extensions_mut().insert(client.clone());
+        std::future::ready(request)
     };
-    let last = match dispatch(state, &request, &mut peer).await {
-        Ok(reply) => reply,
-        // A reply may have been cut off in the middle, so nothing can follow it.
-        Err(error) if error.is::<wire::Cancelled>() => return,
-        Err(error) => crate::output::errors::to_json(&error),
-    };
-    peer.send(&last, &[]).await.ok();
+    weir_gateway::connect_routes()
+        .layer(axum::middleware::map_request(direct))
+        .layer(DefaultBodyLimit::max(REQUEST_BYTES_MAX))
 }
 
-/// Returns the last reply.
-async fn dispatch(
-    state: &State,
-    request: &Request,
-    peer: &mut Peer,
-) -> anyhow::Result<serde_json::Value> {
-    match request.text("type")? {
-        "hello" => return Ok(json!({ "address": state.embedded_address() })),
-        "wait" => {
-            let ended = execute::wait_for_end(&state.cluster, request.text("job_id")?);
-            return Ok(weir_status::job::summary(
-                &peer.departure.guard(ended).await?,
-            ));
-        }
-        "inline" => return Ok(json!({ "sql": execute::inline(request)? })),
-        "execute" => execute::run(state, request, peer).await?,
-        "fetch" => fetch::run(state, request, peer).await?,
-        "register_function" => {
-            peer.departure
-                .guard(execute::register_function(state, request))
-                .await?
-        }
-        "finish" => peer.departure.guard(state.finish_jobs()).await?,
-        other => anyhow::bail!(
-            "unknown request '{other}'; the Python package and the weir binary are of different releases"
-        ),
+async fn finish_jobs(
+    mut shell: SqlShell,
+    remains: Remains,
+    embedded: &EmbeddedCluster,
+) -> anyhow::Result<()> {
+    if let Some(options) = remains.options {
+        shell.session.restore_options(options);
     }
-    Ok(json!({ "type": "end" }))
+    for job in remains.jobs {
+        shell.detached.add(Job::new(job, &shell.runner.client));
+    }
+    shell.detached.forget_completed(&mut shell.runner).await;
+    sql::close_shell(&mut shell, Some(&embedded.savepoint_directory())).await
+}
+
+/// Reads the jars of this machine.
+struct Java(Arc<java::Resolver>);
+
+impl JavaProvider for Java {
+    fn resolver(
+        &self,
+        _: &Principal,
+        profile: &str,
+    ) -> Result<Arc<dyn JavaResolver>, tonic::Status> {
+        self.0.set_profile(profile);
+        self.0.refresh();
+        Ok(self.0.clone())
+    }
 }

@@ -110,7 +110,7 @@ pub fn message(error: &anyhow::Error) -> String {
 }
 
 /// The Python client makes its exceptions of this.
-pub fn to_json(error: &anyhow::Error) -> Value {
+fn to_json(error: &anyhow::Error) -> Value {
     let problem = problem_of(error).unwrap_or_else(|| Problem::new(ErrorCode::Other, ""));
     let job_id = error.downcast_ref::<Reported>();
     let job_id = job_id.and_then(|reported| reported.job_id.as_ref());

@@ -22,6 +22,16 @@ impl Method {
         method.map(Self)
     }
 
+    /// Without its service.
+    pub fn name(&self) -> &str {
+        self.0.name()
+    }
+
+    /// The type of its request.
+    pub fn input(&self) -> MessageDescriptor {
+        self.0.input()
+    }
+
     /// The type of its response.
     pub fn output(&self) -> MessageDescriptor {
         self.0.output()

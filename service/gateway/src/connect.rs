@@ -3,48 +3,28 @@
 mod codec;
 mod errors;
 
-use std::collections::HashMap;
-use std::sync::Arc;
 use std::time::Duration;
 
-use axum::Router;
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
+use axum::{Extension, Router};
 use bytes::Bytes;
 use http::header::{CONTENT_ENCODING, CONTENT_TYPE};
 use http::request::Parts;
 use http_body_util::{BodyExt, Full};
-use prost_reflect::{DescriptorError, DescriptorPool, MethodDescriptor};
 use tonic::{Code, Status};
 use tower::ServiceExt;
+use weir_client::{Client, FRAME_HEADER_BYTES, Method};
 
 use self::codec::Codec;
 pub use self::errors::{failure, refuse};
-use crate::{Caller, Refusal, RefusalKind, origin};
+use crate::{Refusal, RefusalKind, origin};
 
 const PREFIX: &str = "/api";
-/// A flag byte and the message's length.
-const FRAME_HEADER_BYTES: usize = 5;
 
-/// By gRPC path.
-type Methods = HashMap<String, MethodDescriptor>;
-
-pub fn routes() -> Result<Router, DescriptorError> {
-    let pool = DescriptorPool::decode(weir_proto::DESCRIPTORS)?;
-    let mut methods = Methods::new();
-    for service in pool.services() {
-        for method in service.methods() {
-            let path = format!("/{}/{}", service.full_name(), method.name());
-            if weir_access::is_user_method(&path) {
-                methods.insert(path, method);
-            }
-        }
-    }
-    let methods = Arc::new(methods);
-    let handler = move |caller: Caller, request: Parts, body: Bytes| async move {
-        serve(&methods, caller, request, body).await
-    };
-    Ok(Router::new().route("/api/{service}/{method}", post(handler)))
+/// A request is passed to the [`Client`] in its extensions.
+pub fn routes() -> Router {
+    Router::new().route("/api/{service}/{method}", post(serve))
 }
 
 pub fn is_long_poll(request: &Parts) -> bool {
@@ -52,9 +32,9 @@ pub fn is_long_poll(request: &Parts) -> bool {
     path.is_some_and(weir_access::is_long_poll)
 }
 
-async fn serve(methods: &Methods, caller: Caller, request: Parts, body: Bytes) -> Response {
+async fn serve(Extension(client): Extension<Client>, request: Parts, body: Bytes) -> Response {
     let path = request.uri.path().strip_prefix(PREFIX).unwrap_or_default();
-    let Some(method) = methods.get(path) else {
+    let Some(method) = Method::find(path).filter(|_| weir_access::is_user_method(path)) else {
         let message = format!("there is no method {path}");
         return refuse(&Refusal::new(RefusalKind::UnknownRoute, message));
     };
@@ -63,9 +43,9 @@ async fn serve(methods: &Methods, caller: Caller, request: Parts, body: Bytes) -
         return refuse(&Refusal::new(RefusalKind::WrongContentType, message));
     };
     let answered = async {
-        let timeout = check(method, &request)?;
+        let timeout = check(&method, &request)?;
         let input = codec.decode(method.input(), body).await?;
-        let output = tokio::time::timeout(timeout, call(caller, path, &input)).await;
+        let output = tokio::time::timeout(timeout, call(client, path, &input)).await;
         let output = output.map_err(|_| Status::deadline_exceeded("the call timed out"))??;
         codec.encode(method.output(), output).await
     };
@@ -76,8 +56,8 @@ async fn serve(methods: &Methods, caller: Caller, request: Parts, body: Bytes) -
 }
 
 /// Refuses the parts of the protocol that are not supported, and returns the client's timeout.
-fn check(method: &MethodDescriptor, request: &Parts) -> Result<Duration, Status> {
-    if method.is_client_streaming() || method.is_server_streaming() {
+fn check(method: &Method, request: &Parts) -> Result<Duration, Status> {
+    if !method.is_unary() {
         let message = format!("{} is a stream; call it through gRPC", method.name());
         return Err(Status::unimplemented(message));
     }
@@ -95,7 +75,7 @@ fn check(method: &MethodDescriptor, request: &Parts) -> Result<Duration, Status>
 }
 
 /// Makes a unary gRPC call with an encoded message.
-async fn call(caller: Caller, path: &str, message: &[u8]) -> Result<Bytes, Status> {
+async fn call(client: Client, path: &str, message: &[u8]) -> Result<Bytes, Status> {
     let length = u32::try_from(message.len()).unwrap_or(u32::MAX);
     let frame = Bytes::from([&[0][..], &length.to_be_bytes(), message].concat());
     let request = http::Request::post(path)
@@ -104,7 +84,7 @@ async fn call(caller: Caller, path: &str, message: &[u8]) -> Result<Bytes, Statu
         .header("te", "trailers")
         .body(tonic::body::Body::new(Full::new(frame)))
         .map_err(|error| Status::internal(error.to_string()))?;
-    let Ok(response) = caller.client.oneshot(request).await;
+    let Ok(response) = client.oneshot(request).await;
     let (head, body) = response.into_parts();
     let status = Status::from_header_map(&head.headers);
     if let Some(status) = status.filter(|it| it.code() != Code::Ok) {

@@ -21,8 +21,8 @@ use crate::admission::Lanes;
 use crate::body::{Budget, Reader, Waiting};
 use crate::protocol::Protocol;
 use crate::{
-    Files, Gateway, GatewayError, Refusal, RefusalKind, artifacts, assets, connect, flink_rest,
-    headers, msf, sign_in, sql_gateway,
+    Files, Gateway, Refusal, RefusalKind, artifacts, assets, connect, flink_rest, headers, msf,
+    sign_in, sql_gateway,
 };
 
 /// Longer than gRPC lets a long poll wait.
@@ -39,31 +39,26 @@ pub struct Dispatcher {
 
 impl Dispatcher {
     /// `probes` serves `/healthz`, `/readyz` and `/metrics`.
-    pub fn new(
-        gateway: Gateway,
-        probes: Router,
-        files: Files,
-        stop: CancellationToken,
-    ) -> Result<Self, GatewayError> {
+    pub fn new(gateway: Gateway, probes: Router, files: Files, stop: CancellationToken) -> Self {
         let stateful = |routes: Router<Gateway>| routes.with_state::<()>(gateway.clone());
         let routers = [
             (Protocol::Probes, probes.clone()),
             (Protocol::Metrics, probes),
             (Protocol::Dashboard, assets::routes(files)),
             (Protocol::SignIn, stateful(sign_in::routes())),
-            (Protocol::Connect, connect::routes()?),
+            (Protocol::Connect, connect::routes()),
             (Protocol::Msf, stateful(msf::routes())),
             (Protocol::FlinkRest, stateful(flink_rest::routes())),
             (Protocol::SqlGateway, stateful(sql_gateway::routes())),
         ];
         let routers = routers.map(|(protocol, routes)| (protocol, complete(protocol, routes)));
-        Ok(Self {
+        Self {
             routers: routers.into(),
             budget: Budget::default(),
             lanes: Lanes::new(gateway.config.gateway.max_connections as usize),
             gateway,
             stop,
-        })
+        }
     }
 
     pub async fn handle(&self, request: Request, peer: Peer, waiting: Waiting) -> Response {
@@ -114,6 +109,7 @@ impl Dispatcher {
         let _permit = self.lanes.enter(protocol, is_long_poll)?;
         request.extensions.insert(peer);
         if let Some(caller) = caller {
+            request.extensions.insert(caller.client.clone());
             request.extensions.insert(caller);
         }
         let routed = self.route(protocol, Request::from_parts(request, Body::from(content)));

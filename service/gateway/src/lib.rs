@@ -29,6 +29,7 @@ mod state;
 
 pub use assets::Files;
 pub use caller::Caller;
+pub use connect::routes as connect_routes;
 pub use refusal::{Refusal, RefusalKind};
 pub use server::{GatewayError, Listener, Server};
 pub use state::Gateway;

@@ -30,8 +30,6 @@ pub enum GatewayError {
     Access(#[from] AccessError),
     #[error("cannot determine the HTTP port's address: {0}")]
     Socket(std::io::Error),
-    #[error("cannot load the API's descriptors: {0}")]
-    Descriptors(#[from] prost_reflect::DescriptorError),
 }
 
 fn invalid(key: &'static str, problem: impl std::fmt::Display) -> GatewayError {
@@ -88,12 +86,7 @@ impl Listener {
     }
 
     /// Starts to serve. `probes` has the routes `/healthz`, `/readyz` and `/metrics`.
-    pub fn serve(
-        self,
-        api: LocalApi,
-        probes: Router,
-        files: Files,
-    ) -> Result<Server, GatewayError> {
+    pub fn serve(self, api: LocalApi, probes: Router, files: Files) -> Server {
         let config = Arc::new(self.config);
         let gateway = Gateway {
             config: Arc::clone(&config),
@@ -102,11 +95,11 @@ impl Listener {
             api,
         };
         let stop = CancellationToken::new();
-        let dispatcher = Dispatcher::new(gateway, probes, files, stop.clone())?;
+        let dispatcher = Dispatcher::new(gateway, probes, files, stop.clone());
         let connections = Connections::new(dispatcher, &config.gateway, stop.clone());
         let incoming = transport::incoming(self.socket, self.tls, ClientCertificates::NotRequested);
         let task = tokio::spawn(connections.run(incoming));
-        Ok(Server { task, stop })
+        Server { task, stop }
     }
 
     fn warn_if_exposed(&self) {

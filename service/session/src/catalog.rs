@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use tonic::Code;
-use weir_common::backoff::Backoff;
 use weir_common::problem::{ErrorCode, Problem};
+use weir_common::retry::Retry;
 use weir_proto::v1;
 use weir_sql::{Session, SharedCatalog, Spanned, SqlError, StatementResult};
 
@@ -13,12 +13,7 @@ use crate::executor::PlanError;
 
 /// Each conflict means that another client's update has succeeded.
 const CONFLICTS_MAX: u32 = 100;
-const AFTER_CONFLICT: Backoff = Backoff {
-    initial: Duration::from_millis(5),
-    max: Duration::from_millis(500),
-    multiplier: 2.0,
-    jitter: 0.9,
-};
+const AFTER_CONFLICT: Retry = Retry::new(Duration::from_millis(10), Duration::from_secs(1));
 
 /// A client's copy of the shared catalog.
 #[derive(Debug, Default)]
@@ -31,22 +26,15 @@ pub struct CatalogCopy {
 }
 
 impl CatalogCopy {
-    /// The current catalog. That of an older cluster is empty and read-only.
+    /// The current catalog.
     pub async fn read(&mut self, cluster: &Cluster) -> Result<SharedCatalog, Problem> {
         let known_revision = self.known.as_ref().map(SharedCatalog::revision);
         let request = v1::GetCatalogRequest { known_revision };
-        let answer = match cluster.client.catalog().get_catalog(request).await {
-            Ok(answer) => Some(answer.into_inner()),
-            Err(status) if status.code() == Code::Unimplemented => None,
-            Err(status) => return Err(failed("read", status)),
-        };
-        let current = match (answer, &self.known) {
-            (Some(answer), Some(known)) => known.refreshed(answer),
-            (Some(answer), None) => SharedCatalog::new(answer),
-            (None, known) => {
-                let reason = "the cluster's release of Weir has no shared catalog";
-                known.clone().unwrap_or_default().read_only(reason)
-            }
+        let answer = cluster.client.catalog().get_catalog(request).await;
+        let answer = answer.map_err(|status| failed("read", status))?;
+        let current = match &self.known {
+            Some(known) => known.refreshed(answer.into_inner()),
+            None => SharedCatalog::new(answer.into_inner()),
         };
         let current = self.known.insert(current).clone();
         Ok(match self.read_only_reason {
@@ -72,7 +60,7 @@ impl CatalogCopy {
                 *session = changed;
                 return Ok(result);
             }
-            tokio::time::sleep(AFTER_CONFLICT.delay_jittered(conflicts)).await;
+            tokio::time::sleep(AFTER_CONFLICT.delay(conflicts)).await;
         }
         let error = SqlError::new(
             "cannot update the shared catalog, because other clients keep changing it; try again",

@@ -49,6 +49,11 @@ impl Cluster {
         }
     }
 
+    /// It runs in this process and ends with it.
+    pub fn is_embedded(&self) -> bool {
+        self.temporary_checkpoints.is_some()
+    }
+
     pub async fn describe(&self) -> Result<v1::GetClusterResponse> {
         let request = v1::GetClusterRequest {};
         Ok(self.client.jobs().get_cluster(request).await?.into_inner())

@@ -1,40 +1,40 @@
 //! A changelog folded into the rows that remain, in order of arrival.
 
 use std::collections::{BTreeMap, HashMap};
+use std::hash::Hash;
 
 use weir_dataflow::RowKind;
 
 /// One text per column; `None` is NULL.
 pub type Row = Vec<Option<String>>;
 
-pub struct ResultTable {
+/// A row is a sequence of `T`: cells, or the bytes of its encoding.
+pub struct ResultTable<T = Option<String>> {
     /// By arrival number.
-    rows: BTreeMap<u64, Row>,
+    rows: BTreeMap<u64, Vec<T>>,
+    /// The arrival numbers by key, to find the target of a retraction.
+    index: HashMap<Vec<T>, Vec<u64>>,
     arrivals: u64,
     retention: Retention,
 }
 
 enum Retention {
-    /// All rows, with the arrival numbers of equal rows to find the target of a retraction.
-    Updating(HashMap<Row, Vec<u64>>),
-    /// The last row of each key.
-    Upserting {
-        key: Vec<u32>,
-        arrivals: HashMap<Row, u64>,
-    },
+    /// All rows.
+    Updating,
+    /// The last row for each value of these columns.
+    Upserting(Vec<u32>),
     /// At most this many of the newest rows.
     Appending(usize),
 }
 
-impl ResultTable {
+impl<T: Clone + Eq + Hash> ResultTable<T> {
     pub fn updating() -> Self {
-        Self::new(Retention::Updating(HashMap::new()))
+        Self::new(Retention::Updating)
     }
 
     /// For a table in which a row replaces the one with the same values in the columns `key`.
     pub fn upserting(key: Vec<u32>) -> Self {
-        let arrivals = HashMap::new();
-        Self::new(Retention::Upserting { key, arrivals })
+        Self::new(Retention::Upserting(key))
     }
 
     /// For an append-only result, of which the newest `capacity` rows are kept.
@@ -45,55 +45,68 @@ impl ResultTable {
     fn new(retention: Retention) -> Self {
         Self {
             rows: BTreeMap::new(),
+            index: HashMap::new(),
             arrivals: 0,
             retention,
         }
     }
 
-    pub fn apply(&mut self, kind: RowKind, row: Row) {
-        match &mut self.retention {
-            Retention::Updating(index) if kind.is_retraction() => {
-                let Some(arrivals) = index.get_mut(&row) else {
-                    return;
-                };
-                if let Some(arrival) = arrivals.pop() {
-                    self.rows.remove(&arrival);
-                }
-                if arrivals.is_empty() {
-                    index.remove(&row);
-                }
-                return;
-            }
-            Retention::Updating(index) => index.entry(row.clone()).or_default().push(self.arrivals),
-            Retention::Upserting { key, arrivals } => {
+    pub fn apply(&mut self, kind: RowKind, row: Vec<T>) {
+        match &self.retention {
+            Retention::Updating => self.apply_by_key(kind, &row, &row),
+            Retention::Upserting(key) => {
                 let cells = key.iter().filter_map(|column| row.get(*column as usize));
-                let key: Row = cells.cloned().collect();
-                if let Some(replaced) = arrivals.remove(&key) {
-                    self.rows.remove(&replaced);
-                }
-                if kind.is_retraction() {
-                    return;
-                }
-                arrivals.insert(key, self.arrivals);
+                let key: Vec<_> = cells.cloned().collect();
+                self.retract(&key, &row);
+                self.apply_by_key(kind, &key, &row);
             }
-            Retention::Appending(capacity) if self.rows.len() >= *capacity => {
-                self.rows.pop_first();
+            Retention::Appending(capacity) => {
+                if self.rows.len() >= *capacity {
+                    self.rows.pop_first();
+                }
+                self.push(row);
             }
-            Retention::Appending(_) => {}
         }
+    }
+
+    /// A retraction removes a row that was added with the same `key`, if possible an equal one. A column such as RAND()
+    /// differs between a row and its retraction.
+    pub fn apply_by_key(&mut self, kind: RowKind, key: &[T], row: &[T]) {
+        if kind.is_retraction() {
+            self.retract(key, row);
+        } else {
+            let arrivals = self.index.entry(key.to_vec()).or_default();
+            arrivals.push(self.arrivals);
+            self.push(row.to_vec());
+        }
+    }
+
+    fn push(&mut self, row: Vec<T>) {
         self.rows.insert(self.arrivals, row);
         self.arrivals += 1;
     }
 
+    fn retract(&mut self, key: &[T], row: &[T]) {
+        let Some(arrivals) = self.index.get_mut(key) else {
+            return;
+        };
+        let is_equal = |arrival: &u64| self.rows.get(arrival).is_some_and(|kept| kept == row);
+        let at = arrivals.iter().rposition(is_equal).unwrap_or(0);
+        self.rows.remove(&arrivals.remove(at));
+        if arrivals.is_empty() {
+            self.index.remove(key);
+        }
+    }
+
     /// The rows that are kept.
-    pub fn rows(&self) -> impl DoubleEndedIterator<Item = &Row> {
+    pub fn rows(&self) -> impl DoubleEndedIterator<Item = &Vec<T>> {
         self.rows.values()
     }
 
     /// The number of rows in the result, including those that are no longer kept.
     pub fn total(&self) -> u64 {
         match self.retention {
-            Retention::Updating(_) | Retention::Upserting { .. } => self.rows.len() as u64,
+            Retention::Updating | Retention::Upserting(_) => self.rows.len() as u64,
             Retention::Appending(_) => self.arrivals,
         }
     }
@@ -118,7 +131,24 @@ mod tests {
         }
         table.apply(RowKind::Delete, row("a"));
         assert_eq!(table.rows().cloned().collect::<Vec<_>>(), [row("a")]);
-        assert!(matches!(&table.retention, Retention::Updating(index) if index.len() == 1));
+        assert_eq!(table.index.len(), 1);
+    }
+
+    #[test]
+    fn a_retraction_prefers_the_equal_row_of_its_key() {
+        let mut table = ResultTable::updating();
+        for (kind, key, row) in [
+            (RowKind::Insert, b"a", b"1"),
+            (RowKind::UpdateAfter, b"a", b"2"),
+            (RowKind::UpdateAfter, b"a", b"3"),
+            (RowKind::Insert, b"b", b"4"),
+            (RowKind::UpdateBefore, b"a", b"2"),
+            (RowKind::UpdateBefore, b"a", b"?"),
+            (RowKind::Delete, b"c", b"4"),
+        ] {
+            table.apply_by_key(kind, &key[..], &row[..]);
+        }
+        assert_eq!(Vec::from_iter(table.rows()), [b"3", b"4"]);
     }
 
     #[test]

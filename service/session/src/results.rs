@@ -101,11 +101,8 @@ impl ResultStream {
             let v1::ResultAddress { address, token } = self.address.clone();
             sink.options.insert("collect.address".to_owned(), address);
             sink.options.insert("collect.token".to_owned(), token);
-            // Task managers of version 0.1 refuse this option.
-            if index > 0 {
-                sink.options
-                    .insert("collect.sink".to_owned(), index.to_string());
-            }
+            sink.options
+                .insert("collect.sink".to_owned(), index.to_string());
         }
         graph
     }

@@ -58,14 +58,9 @@ impl Job {
 }
 
 impl JobRunner {
-    /// The cluster runs in this process and ends with it.
-    pub fn is_embedded(&self) -> bool {
-        self.client.temporary_checkpoints.is_some()
-    }
-
     /// The `job_defaults` of a remote cluster. The embedded one has the client's.
     pub async fn cluster_defaults(&mut self) -> anyhow::Result<BTreeMap<String, String>> {
-        if self.is_embedded() {
+        if self.client.is_embedded() {
             return Ok(BTreeMap::new());
         }
         tokio::select! {

@@ -59,7 +59,7 @@ impl SqlShell {
         Ok(())
     }
 
-    pub async fn plan(&mut self, statement: &Spanned) -> anyhow::Result<Planned> {
+    async fn plan(&mut self, statement: &Spanned) -> anyhow::Result<Planned> {
         self.java
             .set_profile(self.session.options().get(PROFILE.key).unwrap_or_default());
         if self.interactive {
@@ -86,7 +86,7 @@ impl SqlShell {
         names
     }
 
-    pub async fn start(&mut self, planned: Planned) -> anyhow::Result<Outcome> {
+    async fn start(&mut self, planned: Planned) -> anyhow::Result<Outcome> {
         let cluster = &self.runner.client;
         let start = async {
             let stopped = match planned.stopped_job() {
@@ -138,7 +138,7 @@ impl SqlShell {
             _ => format!("Job ID: {}", job.id),
         };
         // The embedded cluster ends with the script, so the script has to wait after all.
-        match self.runner.is_embedded() && !self.interactive {
+        match self.runner.client.is_embedded() && !self.interactive {
             true => self.attached.add(job),
             false => self.detached.add(job),
         }

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import datetime as dt
 import decimal
+import json
 import numbers
 import os
 import re
@@ -21,14 +22,14 @@ _PLACEHOLDER = re.compile(r"(?<![\w':]):[^\W\d]\w*|\?")
 
 
 def encode(parameters: Parameters | None) -> Any:
-    """A list for `?`, an object for `:name`, or None."""
+    """The parameters of a SqlScript message, or None."""
     if parameters is None:
         return None
     if isinstance(parameters, Mapping):
-        return {name: _value(value, f":{name}", 0) for name, value in parameters.items()}
+        return {"named": {"values": {name: _value(value, f":{name}", 0) for name, value in parameters.items()}}}
     if isinstance(parameters, str | bytes) or not isinstance(parameters, Sequence):
         raise ArgumentError(f"params must be a list for ? or a dict for :name, not {type(parameters).__name__}")
-    return [_value(value, str(number), 0) for number, value in enumerate(parameters, 1)]
+    return {"positional": {"values": [_value(value, str(number), 0) for number, value in enumerate(parameters, 1)]}}
 
 
 def explain_unbound(error: SqlError) -> SqlError:
@@ -40,17 +41,17 @@ def explain_unbound(error: SqlError) -> SqlError:
     return SqlError(f"line {error.line}, column {error.column}: {message}", error.line, error.column, error.sql)
 
 
-def _value(value: Any, name: str, depth: int) -> list[Any]:
-    """The name of the type, and the value as text or as a list of values."""
+def _value(value: Any, name: str, depth: int) -> dict[str, Any]:
+    """A SqlParameter message."""
     if depth > _DEPTH_MAX:
         raise DataError(f"parameter {name} is nested more than {_DEPTH_MAX} levels deep")
     value = _plain(value, name)
     if isinstance(value, list | tuple | set | frozenset):
-        return ["array", [_value(item, name, depth + 1) for item in value]]
+        return {"array": {"values": [_value(item, name, depth + 1) for item in value]}}
     if isinstance(value, Mapping):
-        return ["map", [_value(part, name, depth + 1) for entry in value.items() for part in entry]]
+        return {"map": {"values": [_value(part, name, depth + 1) for entry in value.items() for part in entry]}}
     try:
-        return list(_scalar(value))
+        return {} if value is None else dict([_scalar(value)])
     except (ValueError, OverflowError) as error:
         raise DataError(f"parameter {name}: {error}") from None
 
@@ -72,11 +73,9 @@ def _plain(value: Any, name: str) -> Any:
     return value
 
 
-def _scalar(value: Any) -> tuple[str, str]:
-    if value is None:
-        return "null", ""
+def _scalar(value: Any) -> tuple[str, str | bool]:
     if isinstance(value, bool):
-        return "boolean", str(value).lower()
+        return "boolean", value
     if isinstance(value, str):
         return "string", value.encode().decode()
     if isinstance(value, os.PathLike | uuid.UUID):
@@ -88,9 +87,9 @@ def _scalar(value: Any) -> tuple[str, str]:
             raise ValueError(f"{value} is not in the range of DECIMAL")
         return "number", format(value, "f")
     if isinstance(value, float):
-        return "double", repr(float(value))
+        return "double", json.dumps(float(value))
     if isinstance(value, bytes | bytearray | memoryview):
-        return "bytes", value.hex()
+        return "hexBytes", value.hex()
     return _temporal(value)
 
 
@@ -111,5 +110,5 @@ def _temporal(value: Any) -> tuple[str, str]:
     if isinstance(value, dt.timedelta):
         if value.microseconds % 1000 or getattr(value, "nanoseconds", 0):
             raise ValueError(f"INTERVAL has at most milliseconds, but the value is {value}")
-        return "interval", str(value // dt.timedelta(milliseconds=1))
+        return "intervalMs", str(value // dt.timedelta(milliseconds=1))
     raise ValueError(f"values of type {type(value).__name__} have no SQL type")

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import base64
+import json
 import re
 import tempfile
 import threading
@@ -9,6 +11,7 @@ from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any
 
+from ._operation import Operation
 from ._recording import dropped_function
 from ._sidecar import Sidecar
 from .deploy import DeployError, sql_text
@@ -80,7 +83,8 @@ class RegisteredFunctions:
         from .functions import fingerprint
 
         description = {**description, "fingerprint": fingerprint.with_files(description["fingerprint"], files, {})}
-        self._sidecar.call({"type": "register_function", "name": name, "description": description}, payload=pickled)
+        function = {"name": name, "description": json.dumps(description), "pickled": base64.b64encode(pickled).decode()}
+        Operation(self._sidecar, {"function": function}).complete()
         self._covered[name.upper()] = files
 
 

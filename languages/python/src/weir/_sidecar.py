@@ -1,20 +1,22 @@
-"""The `weir session` process, which holds the SQL session. `cli/src/develop/session.rs` describes the protocol."""
+"""The `weir session` process, which holds the SQL session. Calls are those of `proto/weir/v1`, as JSON over HTTP on a private Unix socket."""
 
 from __future__ import annotations
 
 import collections
 import contextlib
 import json
+import math
 import os
+import queue
 import shutil
+import signal
 import socket
-import struct
 import subprocess
 import sys
 import tempfile
 import threading
-import weakref
-from collections.abc import Iterator, Mapping, Sequence
+import time
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -24,72 +26,11 @@ from .errors import ConnectError, Error, SessionClosedError, cannot_start, from_
 
 Message = dict[str, Any]
 
-_LENGTHS = struct.Struct(">QQ")
+_HEADERS = {"Content-Type": "application/x-weir-json-arrow"}
+_ENDED = ("JOB_STATE_FINISHED", "JOB_STATE_FAILED", "JOB_STATE_CANCELED")
 # The path of a Unix socket has at most 107 bytes.
 _TEMPORARY_ROOT_BYTES = 70
 _EXIT_TIMEOUT = 20.0
-
-
-class Channel:
-    """One request and its replies. Closing it cancels the request."""
-
-    def __init__(self, sidecar: Sidecar) -> None:
-        self._sidecar = sidecar
-        self._socket = socket.socket(socket.AF_UNIX)
-        self._socket.settimeout(None)
-        self._close = weakref.finalize(self, _disconnect, self._socket, os.getpid())
-
-    def open(self, request: Message, payload: bytes, timeout: float | None) -> None:
-        header = json.dumps(request, ensure_ascii=False).encode()
-        with self._reporting_loss():
-            self._socket.connect(os.fspath(self._sidecar.directory / "socket"))
-            self._socket.settimeout(timeout)
-            self._socket.sendall(_LENGTHS.pack(len(header), len(payload)) + header + payload)
-
-    def receive(self, sql: str | None = None) -> tuple[Message, bytearray]:
-        """The next reply and its payload. Raises the error that a reply reports."""
-        self._sidecar.check_owner()
-        with self._reporting_loss():
-            header_bytes, payload_bytes = _LENGTHS.unpack(self._read(_LENGTHS.size))
-            header, payload = json.loads(self._read(header_bytes)), self._read(payload_bytes)
-        if isinstance(header.get("error"), dict):
-            raise from_failure(header["error"], sql)
-        return header, payload
-
-    def close(self) -> None:
-        """Also wakes a thread that waits in `receive`."""
-        self._close()
-
-    @property
-    def closed(self) -> bool:
-        return not self._close.alive
-
-    def _read(self, count: int) -> bytearray:
-        data = bytearray(count)
-        rest = memoryview(data)
-        while rest:
-            received = self._socket.recv_into(rest)
-            if received == 0:
-                raise ConnectionResetError
-            rest = rest[received:]
-        return data
-
-    @contextlib.contextmanager
-    def _reporting_loss(self) -> Iterator[None]:
-        try:
-            yield
-        except TimeoutError:
-            raise
-        except OSError as error:
-            raise (SessionClosedError("the request was cancelled") if self.closed else self._sidecar.loss(error)) from None
-
-
-def _disconnect(connection: socket.socket, owner: int) -> None:
-    # A forked child shares the connection: shutdown() ends it for both, close() only for the caller.
-    if os.getpid() == owner:
-        with contextlib.suppress(OSError):
-            connection.shutdown(socket.SHUT_RDWR)
-    connection.close()
 
 
 class _Diagnostics:
@@ -107,7 +48,8 @@ class _Diagnostics:
             for data in process.stderr:
                 line = data.decode(errors="replace")
                 self.recent.append(line)
-                if self.forwarding and sys.stderr is not None:
+                # The error with which the process ends is raised instead.
+                if self.forwarding and sys.stderr is not None and not line.startswith('{"error":'):
                     with contextlib.suppress(OSError, ValueError):
                         sys.stderr.write(line)
 
@@ -119,6 +61,8 @@ class Sidecar:
         command = [os.fspath(binary_path()), "session", "--json-errors", f"--parent={os.getpid()}", *options]
         self.owner = os.getpid()
         self.closed = False
+        self._session = ""
+        self._released: queue.SimpleQueue[str | None] = queue.SimpleQueue()
         fits = len(os.fsencode(tempfile.gettempdir())) <= _TEMPORARY_ROOT_BYTES
         self.directory = Path(tempfile.mkdtemp(prefix="weir-session-", dir=None if fits else "/tmp"))
         try:
@@ -132,63 +76,98 @@ class Sidecar:
             raise cannot_start(f"cannot start {command[0]}: {error}") from error
         self._diagnostics = _Diagnostics(self.process)
 
-    def wait_until_ready(self, timeout: float) -> Message:
+    def open_session(self, timeout: float) -> None:
         try:
-            reply = self.call({"type": "hello"}, timeout)
+            self._session = self.call("SqlService/OpenSession", {}, timeout)["sessionId"]
         except TimeoutError:
             reason = "".join(list(self._diagnostics.recent)[-1:]).strip().removeprefix("warning: ")
             raise ConnectError(f"cannot connect within {timeout:g} s" + (f": {reason}" if reason else "")) from None
         self._diagnostics.forwarding = True
         sys.stderr.writelines(list(self._diagnostics.recent))
-        return reply
-
-    def check_owner(self) -> None:
-        if os.getpid() != self.owner:
-            raise SessionClosedError("a session cannot be used after a fork; call weir.connect() in this process")
+        threading.Thread(target=self._close_released, name="weir-release", daemon=True).start()
 
     def check_open(self) -> None:
-        self.check_owner()
+        if os.getpid() != self.owner:
+            raise SessionClosedError("a session cannot be used after a fork; call weir.connect() in this process")
         if self.closed:
             raise SessionClosedError("the session is closed")
 
-    def request(self, request: Message, timeout: float | None = None, payload: bytes = b"") -> Channel:
+    def call(self, method: str, request: Message, timeout: float | None = None) -> Message:
+        """Returns the response, in which fields with default values are absent, and "arrow" has bytes."""
+        import http.client
+
         self.check_open()
-        channel = Channel(self)
+        body = json.dumps(request, ensure_ascii=False).encode()
         try:
-            channel.open(request, payload, timeout)
-        except BaseException:
-            channel.close()
+            with contextlib.closing(http.client.HTTPConnection("localhost")) as connection:
+                connection.sock = socket.socket(socket.AF_UNIX)
+                connection.sock.connect(os.fspath(self.directory / "socket"))
+                connection.sock.settimeout(timeout)
+                connection.request("POST", f"/api/weir.v1.{method}", body, _HEADERS)
+                response = connection.getresponse()
+                answer = {**json.loads(response.readline()), "arrow": response.read()}
+        except TimeoutError:
             raise
-        return channel
+        except (OSError, http.client.HTTPException, json.JSONDecodeError) as error:
+            raise self.loss(repr(error)) from None
+        if response.status != 200:
+            self.check_open()
+            raise from_failure({**answer["details"][0]["debug"], "message": answer["message"]})
+        return answer
 
-    def call(self, request: Message, timeout: float | None = None, payload: bytes = b"") -> Message:
-        """Sends a request that has one reply."""
-        with contextlib.closing(self.request(request, timeout, payload)) as channel:
-            return channel.receive()[0]
+    def sql(self, method: str, **fields: object) -> Message:
+        """Calls a method of `SqlService` for the session."""
+        return self.call(f"SqlService/{method}", {"sessionId": self._session, **fields})
 
-    def loss(self, cause: OSError) -> Error:
+    def release(self, operation: str) -> None:
+        """Closes an operation in the background, because finalizers must not do I/O."""
+        self._released.put(operation)
+
+    def _close_released(self) -> None:
+        for operation in iter(self._released.get, None):
+            with contextlib.suppress(Error):
+                self.sql("CloseStatement", operationId=operation)
+
+    def wait_for_job(self, job: str, timeout: float | None) -> None:
+        """Returns when the job has ended, or raises `TimeoutError`."""
+        deadline, pause = time.monotonic() + (timeout or math.inf), 0.01
+        while (left := deadline - time.monotonic()) > 0:
+            if self.call("JobService/GetJob", {"jobId": job}, min(left, 3600))["job"].get("state") in _ENDED:
+                return
+            time.sleep(min(pause, left))
+            pause = min(pause * 1.5, 0.25)
+        raise TimeoutError
+
+    def loss(self, cause: str) -> Error:
         """Explains a broken connection."""
         if self.closed:
             return SessionClosedError("the session is closed")
         try:
             code = self.process.wait(5)
         except subprocess.TimeoutExpired:
-            return ConnectError(f"lost the connection to the session's weir process: {cause!r}")
-        self._diagnostics.thread.join(1)
-        error = failure_of("".join(self._diagnostics.recent)) if code > 0 else None
+            return ConnectError(f"lost the connection to the session's weir process: {cause}")
+        error = self._failure()
         if error is None:
             return ConnectError(f"the session's weir process has ended with status {code}; connect again")
         return cannot_start(str(error), error.code) if type(error) is Error else error
+
+    def _failure(self) -> Error | None:
+        """The error with which the process has ended."""
+        self._diagnostics.thread.join(1)
+        return failure_of("".join(self._diagnostics.recent)) if self.process.returncode > 0 else None
 
     def close(self, *, finish_jobs: bool = True) -> None:
         """Ends the process. With `finish_jobs`, the INSERT jobs of an embedded cluster first commit their output."""
         if self.closed or os.getpid() != self.owner:
             return
+        self.closed = True
+        self._released.put(None)
         try:
             if finish_jobs and self.process.poll() is None:
-                self.call({"type": "finish"})
+                self.process.send_signal(signal.SIGUSR1)
+                if self.process.wait() and (error := self._failure()):
+                    raise error
         finally:
-            self.closed = True
             self.process.terminate()
             try:
                 self.process.wait(_EXIT_TIMEOUT)

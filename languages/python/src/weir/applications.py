@@ -271,7 +271,7 @@ class Application(Inspectable):
 
     def cancel_backfill(self) -> Operation:
         """Cancels the backfill in progress and returns its operation. The current version keeps running."""
-        return Operation(**known_fields(Operation, self._run("cancel")[0]["operation"]))
+        return Operation(**known_fields(Operation, self._run("cancel-backfill")[0]["operation"]))
 
     def delete(
         self, *, keep_snapshots: bool = False, discard_uncommitted_output: bool = False, wait: bool = True, timeout: float | None = None

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import contextlib
 import enum
+import itertools
 import threading
 from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from ._sidecar import Channel, Message
+from ._operation import Operation
+from ._sidecar import Message
 from ._values import to_rows
 from .errors import Error
 
@@ -62,31 +64,23 @@ class ChangeBatch:
         return map(Change, self.kinds, to_rows(self.data))
 
 
-def read_table(data: bytearray) -> pa.Table:
-    """Decodes an Arrow IPC stream without copying it."""
-    import pyarrow as pa
-
-    return pa.ipc.open_stream(pa.py_buffer(data)).read_all()
-
-
 class ChangeStream:
     """An iterator over the changes of one run of a query. The job waits while nothing is read.
 
     Closing or dropping the stream cancels the job, and so does an exception such as KeyboardInterrupt during a read.
     """
 
-    def __init__(self, session: Session, request: Message) -> None:
+    def __init__(self, session: Session, run: Message) -> None:
         self._session = session
-        self._channel: Channel = session._sidecar.request(request)
+        self._operation = Operation(session._sidecar, {"run": run})
         self._lock = threading.Lock()
+        self._closed = False
         self._rows: Iterator[Change] = iter(())
-        try:
-            started, _ = self._channel.receive()
-        except BaseException:
-            self._channel.close()
-            raise
+        pages = self._operation.pages()
+        # The first page comes when the job is submitted.
+        self._pages = (page for page in itertools.chain([next(pages)], pages) if page[0].num_rows)
         #: The ID of the job, or None if the query needs none.
-        self.job_id: str | None = started["job_id"]
+        self.job_id: str | None = self._operation.status.get("jobId")
 
     def __iter__(self) -> ChangeStream:
         return self
@@ -111,34 +105,31 @@ class ChangeStream:
         data, kinds = received
         return ChangeBatch(data, [_KINDS[kind] for kind in kinds] or [RowKind.INSERT] * data.num_rows)
 
-    def _receive(self) -> tuple[pa.RecordBatch, bytearray] | None:
+    def _receive(self) -> tuple[pa.RecordBatch, bytes] | None:
         """The next rows and their kinds, which are empty for inserts. None at the end."""
         with self._lock:
+            page = None
             try:
-                header, payload = self._channel.receive()
-            except BaseException as error:
-                was_closed = self._channel.closed
-                self._channel.close()
-                if was_closed and isinstance(error, Error):
-                    return None
-                raise
-            if header["type"] == "end":
-                self._channel.close()
-                return None
-        size = header["arrow_bytes"]
-        (data,) = read_table(payload).to_batches()
-        return data, payload[size:]
+                page = None if self._closed else next(self._pages, None)
+            except Error:
+                if not self._closed:
+                    raise
+            finally:
+                if page is None:
+                    self._closed = True
+                    self._operation.release()
+            return page
 
     def close(self) -> None:
         """Cancels the job and ends the iteration. Any thread may call it."""
-        if self._channel.closed:
+        if self._closed:
             return
-        self._channel.close()
+        self._closed = True
         self._rows = iter(())
+        self._operation.release()
         if self.job_id is not None:
-            # Closing the channel already cancels the job. This call only waits for that.
             with contextlib.suppress(Error, TimeoutError):
-                self._session._sidecar.call({"type": "wait", "job_id": self.job_id}, _CANCEL_TIMEOUT)
+                self._session._sidecar.wait_for_job(self.job_id, _CANCEL_TIMEOUT)
 
     def __enter__(self) -> ChangeStream:
         return self

@@ -112,12 +112,11 @@ class WeirWarning(UserWarning):
     """Part of a statement or deployment has no effect or deserves attention."""
 
 
-_BY_KIND: dict[str, type[Error]] = {
-    "access": AccessDeniedError,
-    "closed": SessionClosedError,
-    "not_found": NotFoundError,
+_BY_CODE: dict[str, type[Error]] = {
+    **dict.fromkeys(["unauthenticated", "permission-denied"], AccessDeniedError),
+    **dict.fromkeys(["no-job", "no-application", "no-version", "no-snapshot", "not-found"], NotFoundError),
+    **dict.fromkeys(["unreachable", "unavailable"], ConnectError),
     "timeout": WaitTimeoutError,
-    "unreachable": ConnectError,
 }
 
 
@@ -143,16 +142,15 @@ _REMEDIES = {
 
 def from_failure(failure: Mapping[str, Any], sql: str | None = None) -> Error:
     """The exception for a failure that the binary reported."""
-    kind, message = failure["kind"], failure["message"]
+    code, message = failure["code"], failure["message"]
     for remedy in failure.get("remedies", []):
         message = message.replace(remedy["text"], _REMEDIES.get(remedy["action"], "{text}").format(text=remedy["text"]))
     error: Error
-    if kind == "sql":
-        error = SqlError(message, failure.get("line"), failure.get("column"), sql)
-    elif kind == "job":
+    if code in ("job-failed", "job-cancelled", "result-incomplete"):
         error = JobError(message, failure.get("job_id"))
+    elif code not in _BY_CODE and (code.startswith("sql-") or failure.get("line")):
+        error = SqlError(message, failure.get("line"), failure.get("column"), sql)
     else:
-        error = _BY_KIND.get(kind, Error)(message)
-    error.code = failure.get("code", error.code)
-    error.retryable = failure.get("retryable", error.retryable)
+        error = _BY_CODE.get(code, Error)(message)
+    error.code, error.retryable = code, failure.get("retryable", False)
     return error

@@ -45,19 +45,20 @@ class Job(Inspectable):
         self.id = id
 
     def _run(self, command: str, *arguments: str | None, **options: object) -> list[dict[str, Any]]:
-        return self._session._run([command], self.id, *arguments, **options)
+        return self._session._run(["job", command], self.id, *arguments, **options)
 
     def status(self) -> JobStatus:
-        return _status(self._session._run(["status"], self.id)[0])
+        return _status(self._session._run(["job", "status"], self.id)[0])
 
     def wait(self, timeout: float | None = None) -> JobStatus:
         """Waits until the job has finished, and raises `JobError` if it fails or is cancelled. Interrupting leaves the job running."""
         if timeout is not None and not timeout > 0:
             raise ArgumentError(f"timeout must be a positive number of seconds, but is {timeout}")
         try:
-            status = _status(self._session._sidecar.call({"type": "wait", "job_id": self.id}, timeout))
+            self._session._sidecar.wait_for_job(self.id, timeout)
         except TimeoutError:
             raise WaitTimeoutError(f"job {self.id} has not ended within {timeout} s; it keeps running") from None
+        status = self.status()
         if status.state != "FINISHED":
             error = JobError(f"job {self.id} is {status.state}" + (f": {status.error}" if status.error else ""), self.id)
             if status.state == "CANCELED":
@@ -67,18 +68,18 @@ class Job(Inspectable):
 
     def cancel(self) -> None:
         """Cancels the job without a savepoint."""
-        self._session._run(["cancel"], self.id)
+        self._session._run(["job", "cancel"], self.id)
 
     def savepoint(self, directory: StrPath | None = None) -> str:
         """Takes a savepoint and returns its path."""
-        return str(self._session._run(["savepoint"], self.id, directory)[0]["path"])
+        return str(self._session._run(["job", "savepoint"], self.id, directory)[0]["path"])
 
     def stop(self, directory: StrPath | None = None, *, drain: bool = False) -> str:
         """Stops the job with a savepoint, which commits its output, and returns the savepoint's path. With `drain`, open windows fire first."""
-        return str(self._session._run(["stop"], self.id, savepoint=directory, drain=drain)[0]["path"])
+        return str(self._session._run(["job", "stop"], self.id, savepoint=directory, drain=drain)[0]["path"])
 
     def rescale(self, parallelism: int) -> None:
-        self._session._run(["rescale"], self.id, parallelism=parallelism)
+        self._session._run(["job", "rescale"], self.id, parallelism=parallelism)
 
     def __repr__(self) -> str:
         return f"<weir.Job {self.id}>"
@@ -92,8 +93,8 @@ class Jobs:
 
     def list(self) -> builtins.list[JobStatus]:
         """All jobs, oldest first."""
-        return [_status(values) for values in self._session._run(["list"])]
+        return [_status(values) for values in self._session._run(["job", "list"])]
 
     def get(self, job: str) -> Job:
         """Finds a job by its ID, a unique ID prefix or its name."""
-        return Job(self._session, self._session._run(["status"], job)[0]["job_id"])
+        return Job(self._session, self._session._run(["job", "status"], job)[0]["job_id"])

@@ -5,12 +5,12 @@ from __future__ import annotations
 import importlib
 import math
 import operator
-import weakref
 from typing import TYPE_CHECKING, Any, Literal
 
+from ._operation import Operation
 from ._sidecar import Message
 from ._values import has_hashable_keys
-from .changes import ChangeStream, read_table
+from .changes import ChangeStream
 from .errors import ArgumentError, Error, UnboundedQueryError
 from .jobs import Job
 
@@ -21,37 +21,50 @@ if TYPE_CHECKING:
 
     from .session import Session
 
+_KINDS: dict[str, Literal["query", "rows", "job"]] = {
+    "SQL_STATEMENT_KIND_QUERY": "query",
+    "SQL_STATEMENT_KIND_INFORMATION": "rows",
+    "SQL_STATEMENT_KIND_INSERT": "job",
+}
+_CELLS: dict[object, str] = {None: "NULL", True: "TRUE", False: "FALSE"}
+
 
 class Result:
     """What a statement returns. A query starts only when its rows are requested, and each request runs it again."""
 
-    def __init__(self, session: Session, reply: Message, schema: bytearray) -> None:
+    def __init__(self, session: Session, operation: Operation) -> None:
+        import pyarrow as pa
+
+        batches = operation.complete()
+        status = operation.status
+        names = [column.get("name", "") for column in status.get("columns", [])]
         self._session = session
-        self._reply = reply
-        self._schema = schema
         #: "query"; "rows" for SHOW, DESCRIBE and EXPLAIN; "job" for INSERT; otherwise "ok".
-        self.kind: Literal["query", "rows", "job", "ok"] = reply["type"]
+        self.kind: Literal["query", "rows", "job", "ok"] = _KINDS.get(status["kind"], "ok")
         #: The text of the statement.
-        self.statement: str = reply.get("statement", "")
+        self.statement: str = status.get("statement", "")
         #: What a statement of kind "ok" has done.
-        self.message: str = reply.get("message", "")
+        self.message: str = status.get("message", "")
         #: Whether the result or the job ends by itself.
-        self.bounded: bool = reply.get("bounded", True)
+        self.bounded: bool = status.get("bounded", False)
         #: Whether later changes can update or delete rows.
-        self.updating: bool = reply.get("updating", False)
+        self.updating: bool = status.get("updating", False)
         #: The columns that identify a row of an updating result, if it has a key.
-        self.key: list[str] = reply.get("key", [])
+        self.key: list[str] = [names[column] for column in status.get("upsertKey", [])]
         #: For ORDER BY with LIMIT: (column, descending, nulls first), as far as the sort keys are selected.
-        self.order: list[tuple[str, bool, bool]] = [tuple(key) for key in reply.get("order", [])]
+        self.order: list[tuple[str, bool, bool]] = [
+            (names[key.get("column", 0)], key.get("descending", False), key.get("nullsFirst", False)) for key in status.get("order", [])
+        ]
         #: The job that an INSERT has started.
-        self.job: Job | None = Job(session, reply["job_id"]) if self.kind == "job" else None
-        if self.kind == "query":
-            weakref.finalize(self, session._released.append, reply["query"])
+        self.job: Job | None = Job(session, status["jobId"]) if self.kind == "job" else None
+        # A query has only its columns here, and its plan in the operation.
+        self._rows = pa.Table.from_batches(batches) if batches else pa.table({"job id": [self.job.id]} if self.job else {"result": ["OK"]})
+        self._planned = operation if self.kind == "query" else None
 
     @property
     def schema(self) -> pa.Schema:
         """The columns of the result."""
-        return read_table(self._schema).schema if self.kind == "query" else self._immediate_rows().schema
+        return self._rows.schema
 
     def to_arrow(self, limit: int | None = None, timeout: float | None = None) -> pa.Table:
         """Runs the query and returns its rows, with all updates and deletions applied.
@@ -62,14 +75,14 @@ class Result:
         import pyarrow as pa
 
         bounds = _bounds(limit, timeout)
-        if self.kind != "query":
-            return self._immediate_rows().slice(0, limit)
+        if self._planned is None:
+            return self._rows.slice(0, limit)
         if not self.bounded and limit is None and timeout is None:
             raise UnboundedQueryError(
                 "the query is unbounded, so it has no final rows; pass a limit or a timeout, as in to_arrow(limit=100) or "
                 "to_arrow(timeout=10), or iterate over changes()"
             )
-        with ChangeStream(self._session, {"type": "fetch", "query": self._reply["query"], "final": True, **bounds}) as stream:
+        with ChangeStream(self._session, {"operationId": self._planned.id, "finalRows": True, **bounds}) as stream:
             return pa.Table.from_batches([data for data, _ in iter(stream._receive, None)], self.schema)
 
     def to_pandas(self, limit: int | None = None, timeout: float | None = None) -> pd.DataFrame:
@@ -91,28 +104,17 @@ class Result:
 
     def changes(self, limit: int | None = None, timeout: float | None = None) -> ChangeStream:
         """Starts the query and returns its changes. They end with the query, after `limit` changes or after `timeout` seconds."""
-        if self.kind != "query":
+        if self._planned is None:
             raise Error("only a query has changes; use to_arrow() for the rows of other statements")
-        return ChangeStream(self._session, {"type": "fetch", "query": self._reply["query"], "final": False, **_bounds(limit, timeout)})
-
-    def _immediate_rows(self) -> pa.Table:
-        import pyarrow as pa
-
-        if self.kind != "rows":
-            return pa.table({"job id": [self.job.id]} if self.job else {"result": ["OK"]})
-        columns = []
-        for index in range(len(self._reply["columns"])):
-            cells = pa.array([row[index] for row in self._reply["rows"]], pa.string())
-            columns.append(cells.cast(pa.bool_()) if index == self._reply["boolean"] else cells)
-        return pa.table(columns, names=self._reply["columns"])
+        return ChangeStream(self._session, {"operationId": self._planned.id, **_bounds(limit, timeout)})
 
     def __repr__(self) -> str:
         if self.kind == "query":
             traits = ("bounded" if self.bounded else "unbounded") + (", updating" if self.updating else "")
             return f"<weir.Result of a query ({traits}): {', '.join(self.schema.names)}>"
         if self.kind == "rows":
-            lines = [self._reply["columns"], *self._reply["rows"]]
-            return "\n".join(" | ".join("NULL" if cell is None else cell for cell in line) for line in lines)
+            lines = [self._rows.schema.names, *zip(*(column.to_pylist() for column in self._rows.columns), strict=True)]
+            return "\n".join(" | ".join(_CELLS.get(cell, cell) for cell in line) for line in lines)
         return f"<weir.Result: {f'job {self.job.id}' if self.job else self.message or 'OK'}>"
 
 
@@ -123,7 +125,7 @@ def _bounds(limit: int | None, timeout: float | None) -> Message:
         raise ArgumentError(f"timeout must be a positive number of seconds, but is {timeout}")
     return {
         "limit": None if limit is None else min(operator.index(limit), 2**63),
-        "timeout_ms": None if timeout is None else min(math.ceil(timeout * 1000), 2**40),
+        "timeoutMs": None if timeout is None else min(math.ceil(timeout * 1000), 2**40),
     }
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import base64
-import collections
 import contextlib
 import importlib
 import os
@@ -15,6 +14,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from . import _parameters
+from ._operation import Operation
 from ._parameters import Parameters
 from ._recording import Frame, PickledFunction, Recording, follow_cells
 from ._registered import RegisteredFunctions
@@ -65,14 +65,15 @@ def connect(
     try:
         # Loads while the process starts.
         importlib.import_module("pyarrow")
-        hello = sidecar.wait_until_ready(timeout)
+        sidecar.open_session(timeout)
+        leader = sidecar.call("JobService/GetCluster", {})["leader"] if address is None else ""
     except BaseException:
         sidecar.close(finish_jobs=False)
         raise
     if address is None:
         # The embedded cluster has neither TLS nor authentication, whatever the configuration says.
         environment = {name: value for name, value in environment.items() if not name.startswith("WEIR_")}
-        return Session(sidecar, Target(hello["address"], [], environment), recording, embedded=True)
+        return Session(sidecar, Target(leader, [], environment), recording, embedded=True)
     return Session(sidecar, Target(address, options, environment), recording, embedded=False)
 
 
@@ -84,8 +85,6 @@ class Session:
         self._target = target
         self._recording = recording
         self._functions = RegisteredFunctions(sidecar, recording.settings)
-        # Queries whose `Result` is gone. Finalizers must not do I/O, so the next statement reports them.
-        self._released: collections.deque[int] = collections.deque()
         self._registering = threading.Lock()
         # The lower-case names of the functions that `%%sql` has registered, and drops when their variables are gone.
         self._notebook_functions: set[str] = set()
@@ -104,7 +103,7 @@ class Session:
         finished, and any other INSERT as soon as it is submitted.
         """
         results = self._execute(text, params)
-        return results[-1] if results else Result(self, {"type": "ok"}, bytearray())
+        return results[-1] if results else Result(self, Operation(self._sidecar, {"script": {}}))
 
     def script(self, text: str, params: Parameters | None = None) -> list[Result]:
         """Like `sql`, but returns the result of every statement."""
@@ -193,33 +192,28 @@ class Session:
         # The statement reports its own mistakes.
         with contextlib.suppress(SqlError):
             self._send("SET", None, shown)
-            self._functions.cover_files(dict(shown[0]._reply["rows"]), self._inline(text, _parameters.encode(params)))
+            self._functions.cover_files({row["key"]: row["value"] for row in shown[0].to_arrow().to_pylist()}, self._inline(text, _parameters.encode(params)))
 
     def _send(self, text: str, params: Parameters | None, results: list[Result]) -> None:
         """Appends to `results`, which keeps those before a statement that fails."""
-        request = {"type": "execute", "sql": text, "parameters": _parameters.encode(params), "released": self._take_released()}
-        with contextlib.closing(self._sidecar.request(request)) as channel:
-            while True:
-                try:
-                    reply, payload = channel.receive(text)
-                except SqlError as error:
-                    raise (_parameters.explain_unbound(error) if params is None else error) from None
-                if reply["type"] == "end":
-                    return
-                results.append(Result(self, reply, payload))
-                for warning in reply["warnings"]:
-                    warnings.warn(warning, WeirWarning, stacklevel=4)
+        operation = Operation(self._sidecar, {"script": {"text": text, **(_parameters.encode(params) or {})}}, text)
+        while True:
+            try:
+                result = Result(self, operation)
+            except SqlError as error:
+                raise (_parameters.explain_unbound(error) if params is None else error) from None
+            if result.statement:
+                results.append(result)
+            for warning in operation.status.get("warnings", []):
+                warnings.warn(warning, WeirWarning, stacklevel=4)
+            if not operation.status.get("hasNext"):
+                return
+            # The previous operation holds the rest of the script until this one has started.
+            _previous, operation = operation, Operation(self._sidecar, {"nextOf": operation.id}, text)
 
     def _inline(self, text: str, parameters: Any) -> str:
         """The text with the encoded `parameters` as literals."""
-        return text if parameters is None else str(self._sidecar.call({"type": "inline", "sql": text, "parameters": parameters})["sql"])
-
-    def _take_released(self) -> list[int]:
-        released = []
-        with contextlib.suppress(IndexError):
-            while True:
-                released.append(self._released.popleft())
-        return released
+        return text if parameters is None else Result(self, Operation(self._sidecar, {"inline": {"text": text, **parameters}})).message
 
     def _run(self, command: Sequence[str], *arguments: StrPath | None, **options: object) -> list[Message]:
         self._sidecar.check_open()

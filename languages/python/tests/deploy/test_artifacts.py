@@ -42,7 +42,7 @@ def test_run_ships_files_directories_and_archives(service, tmp_path):
     (tmp_path / "model.bin").write_bytes(os.urandom(5_000_000))
     imports = "import os, a, package, c\nSIZE = os.path.getsize(os.path.dirname(__file__) + '/model.bin')"
     script = write_job(tmp_path, imports, "f'{a.A}{package.B}{c.C} {SIZE} {x}'", "SET 'python.files' = 'labels.py, lib, package/, c.zip, model.bin';\n")
-    job = service.run("run", script, "--wait").stdout.strip()
+    job = service.run("job", "run", script, "--wait").stdout.strip()
     assert labels(tmp_path) == ["abc 5000000 0", "abc 5000000 1"]
     [storage] = service.directory.glob("data/**/job-artifacts")
     eventually("the job's artifacts are deleted", lambda: not (storage / job).exists())
@@ -97,7 +97,7 @@ def test_an_application_installs_a_local_wheel_and_deletes_its_artifacts(service
 def test_a_failed_installation_fails_the_job_with_pips_message(service, tmp_path):
     (tmp_path / "requirements.txt").write_text("--no-index\nweir_test_absent\n")
     script = write_job(tmp_path, "", "''", "SET 'python.files' = 'labels.py';\nSET 'python.requirements' = 'requirements.txt';\n")
-    failed = service.run("run", script, "--wait", check=False)
+    failed = service.run("job", "run", script, "--wait", check=False)
     assert failed.returncode == 1
     assert "cannot install 'python.requirements'" in failed.stderr
     assert "No matching distribution found for weir" in failed.stderr

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use prost::Message;
-use prost_reflect::{DynamicMessage, MessageDescriptor};
+use prost_reflect::{DynamicMessage, MessageDescriptor, Value};
 use tonic::Status;
 
 /// A parser's message may quote a value of any size.
@@ -11,18 +11,21 @@ const ERROR_CHARS_MAX: usize = 500;
 #[derive(Clone, Copy)]
 pub enum Codec {
     Json,
+    /// A response's field `arrow` follows the line of JSON as it is, because Base64 would slow down large results.
+    JsonWithArrow,
     Binary,
 }
 
 impl Codec {
     pub fn of(media_type: &str) -> Option<Self> {
-        let mut all = [Self::Json, Self::Binary].into_iter();
+        let mut all = [Self::Json, Self::JsonWithArrow, Self::Binary].into_iter();
         all.find(|codec| codec.content_type() == media_type)
     }
 
     pub fn content_type(self) -> &'static str {
         match self {
             Self::Json => "application/json",
+            Self::JsonWithArrow => "application/x-weir-json-arrow",
             Self::Binary => "application/proto",
         }
     }
@@ -31,7 +34,7 @@ impl Codec {
     pub async fn decode(self, input: MessageDescriptor, body: Bytes) -> Result<Bytes, Status> {
         blocking(move || {
             let decoded = match self {
-                Self::Json => from_json(input.clone(), &body),
+                Self::Json | Self::JsonWithArrow => from_json(input.clone(), &body),
                 Self::Binary => match DynamicMessage::decode(input.clone(), body.clone()) {
                     Ok(_) => Ok(body),
                     Err(error) => Err(error.to_string()),
@@ -50,8 +53,16 @@ impl Codec {
             return Ok(message);
         }
         blocking(move || {
-            let message = DynamicMessage::decode(output, message).map_err(internal)?;
-            Ok(serde_json::to_vec(&message).map_err(internal)?.into())
+            let mut message = DynamicMessage::decode(output, message).map_err(internal)?;
+            let arrow = match self {
+                Self::JsonWithArrow => message.take_field_by_name("arrow"),
+                _ => None,
+            };
+            let json = serde_json::to_vec(&message).map_err(internal)?;
+            Ok(match arrow {
+                Some(Value::Bytes(arrow)) => [&json[..], b"\n", &arrow[..]].concat().into(),
+                _ => json.into(),
+            })
         })
         .await
     }

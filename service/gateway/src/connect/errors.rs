@@ -9,6 +9,7 @@ use prost::Message as _;
 use serde_json::json;
 use tonic::{Code, Status};
 use weir_common::problem::{DETAIL_TYPE, Problem};
+use weir_proto::v1::ErrorRemedy;
 
 use crate::{Refusal, RefusalKind};
 
@@ -31,8 +32,13 @@ pub fn refuse(refusal: &Refusal) -> Response {
 pub fn failure(status: &Status) -> Response {
     let (code, http_status) = describe(status.code());
     let http_status = StatusCode::from_u16(http_status).unwrap_or(StatusCode::BAD_GATEWAY);
-    let detail = STANDARD_NO_PAD.encode(Problem::from(status).detail().encode_to_vec());
-    let details = [json!({"type": DETAIL_TYPE, "value": detail})];
+    let detail = Problem::from(status).detail();
+    let value = STANDARD_NO_PAD.encode(detail.encode_to_vec());
+    // For clients without a Protobuf library.
+    let remedy = |remedy: &ErrorRemedy| json!({"action": remedy.action, "text": remedy.text});
+    let remedies: Vec<_> = detail.remedies.iter().map(remedy).collect();
+    let debug = json!({"code": detail.code, "retryable": detail.retryable, "remedies": remedies});
+    let details = [json!({"type": DETAIL_TYPE, "value": value, "debug": debug})];
     let body = Json(json!({"code": code, "message": status.message(), "details": details}));
     let mut response = (http_status, body).into_response();
     for (name, value) in &status.metadata().clone().into_headers() {

@@ -1,15 +1,20 @@
 //! The user of a session, on whose behalf it calls the gRPC API.
 
+use std::sync::Arc;
+
 use tonic::Status;
 use weir_access::{Identity, LocalApi, Principal, Role};
 use weir_client::Client;
 
+use super::local::Local;
 use crate::Cluster;
 
 #[derive(Clone)]
 pub struct Caller {
     pub principal: Principal,
     pub cluster: Cluster,
+    /// Set if the session is in the user's own process.
+    pub local: Option<Arc<Local>>,
 }
 
 impl Caller {
@@ -17,6 +22,7 @@ impl Caller {
         Self {
             principal: identity.principal().clone(),
             cluster: Cluster::new(Client::local(api.channel(identity))),
+            local: None,
         }
     }
 

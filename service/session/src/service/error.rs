@@ -1,5 +1,6 @@
 //! Why a statement has failed.
 
+use arrow::error::ArrowError;
 use tonic::Status;
 use weir_common::problem::{ErrorCode, Problem};
 use weir_proto::v1;
@@ -36,6 +37,12 @@ impl From<Status> for StatementError {
     }
 }
 
+impl From<ArrowError> for StatementError {
+    fn from(error: ArrowError) -> Self {
+        Status::internal(format!("cannot collect the result: {error}")).into()
+    }
+}
+
 impl From<StatementError> for Status {
     fn from(error: StatementError) -> Self {
         match error {
@@ -59,6 +66,10 @@ impl StatementError {
 
     pub fn into_proto(self) -> v1::SqlError {
         let is_incomplete = matches!(self, Self::Incomplete);
+        let remedies = match &self {
+            Self::Failed(problem) => problem.detail().remedies,
+            _ => Vec::new(),
+        };
         let error = self.into_sql();
         let kind = match error.code {
             _ if is_incomplete => Kind::Incomplete,
@@ -71,6 +82,8 @@ impl StatementError {
         v1::SqlError {
             kind: kind.into(),
             code: error.code.name().to_owned(),
+            retryable: error.code.is_retryable(),
+            remedies,
             message: error.message,
             hint: error.hint.unwrap_or_default(),
             position: error.position.map(types::position),

@@ -14,7 +14,7 @@ use weir_sql::{Result, SqlError};
 
 use super::caller::Caller;
 
-/// How a job manager reaches jars and JVMs.
+/// How the process that holds the sessions reaches jars and JVMs.
 pub trait JavaProvider: Send + Sync {
     /// For one statement. `profile` is empty unless the session has chosen one. The resolver leaves each jar among the
     /// caller's uploads. Both may block.

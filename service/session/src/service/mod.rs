@@ -4,7 +4,9 @@ mod caller;
 mod check;
 mod error;
 mod execute;
+mod final_rows;
 mod java;
+mod local;
 mod memory;
 mod operation;
 mod pages;
@@ -12,6 +14,7 @@ mod planner;
 mod prepare;
 mod rows;
 pub mod sample;
+mod script;
 mod session;
 mod sessions;
 pub mod state_tables;
@@ -20,35 +23,45 @@ mod types;
 use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
 use tonic::{Request, Response, Status};
-use weir_access::{Identity, LocalApi};
+use weir_access::{Identity, LocalApi, Principal, Role};
 use weir_common::config::Config;
 use weir_common::limits::SQL_SCRIPT_BYTES;
 use weir_connectors_api::ConnectorRegistry;
 use weir_proto::v1;
 use weir_proto::v1::sql_service_server::SqlService;
 
+use crate::Cluster;
 use caller::Caller;
 pub use execute::QUERY_REQUEST_PREFIX;
 pub use java::JavaProvider;
+use local::Local;
+pub use local::Remains;
 use memory::Memory;
 use planner::{Planner, Planning};
 use session::{InUse, Options};
 use sessions::Sessions;
 
 const WAIT_MAX: Duration = Duration::from_secs(20);
+/// How long a local session may take to cancel its jobs.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 
 type Answer<T> = Result<Response<T>, Status>;
 type Leadership = dyn Fn() -> Result<CancellationToken, Status> + Send + Sync;
 
-/// The SQL sessions of one job manager.
+/// The SQL sessions of one job manager, or of a user's own process.
 pub struct SqlApi {
     api: LocalApi,
     leadership: Box<Leadership>,
     sessions: Sessions,
     planner: Arc<Planner>,
     memory: Memory,
+    executions: TaskTracker,
+    /// The only caller of a user's own process.
+    owner: Option<Caller>,
 }
 
 impl SqlApi {
@@ -67,12 +80,56 @@ impl SqlApi {
             sessions: Sessions::default(),
             planner: Arc::new(Planner::new(config, connectors, java)),
             memory: Memory::default(),
+            executions: TaskTracker::new(),
+            owner: None,
         }
+    }
+
+    /// For a process that only its own user can call. Sessions begin as `template`, and use `cluster` with that client's
+    /// credentials.
+    pub fn local(
+        cluster: Cluster,
+        template: weir_sql::Session,
+        java: Arc<dyn JavaProvider>,
+    ) -> Self {
+        let (ended, connectors) = (CancellationToken::new(), template.catalog().connectors());
+        let local = Local {
+            template: Mutex::new(template),
+            ended: ended.clone(),
+            remains: Mutex::default(),
+        };
+        let owner = Some(Caller {
+            principal: Principal::new("local", Role::Admin),
+            cluster,
+            local: Some(Arc::new(local)),
+        });
+        let (api, config) = (LocalApi::default(), Config::default());
+        Self {
+            owner,
+            ..Self::new(api, &config, connectors, java, move || {
+                Ok(ended.child_token())
+            })
+        }
+    }
+
+    /// Ends the sessions of [`Self::local`], and cancels the jobs that they wait for.
+    pub async fn shut_down(&self) -> Remains {
+        let Some(local) = self.owner.as_ref().and_then(|owner| owner.local.as_ref()) else {
+            return Remains::default();
+        };
+        local.ended.cancel();
+        self.executions.close();
+        let cancelled = tokio::time::timeout(SHUTDOWN_TIMEOUT, self.executions.wait());
+        cancelled.await.ok();
+        std::mem::take(&mut *local.remains.lock())
     }
 
     fn enter<T>(&self, request: Request<T>) -> Result<(Caller, T), Status> {
         (self.leadership)()?;
-        let caller = Caller::new(&self.api, Identity::of(&request)?);
+        let caller = match &self.owner {
+            Some(owner) => owner.clone(),
+            None => Caller::new(&self.api, Identity::of(&request)?),
+        };
         Ok((caller, request.into_inner()))
     }
 
@@ -125,7 +182,7 @@ impl SqlService for SqlApi {
         let (caller, request) = self.enter(request)?;
         check_size(request.name.len() + memory::of_map(&request.settings))?;
         self.memory.check()?;
-        let options = Options::new(caller.principal.clone(), &request)?;
+        let options = Options::new(&caller, &request)?;
         let (name, idle_timeout) = (request.name.clone(), options.idle_timeout);
         let configure = move |planning: &mut Planning| {
             let mut sql = planning.new_session()?;
@@ -177,7 +234,13 @@ impl SqlService for SqlApi {
         let texts = request.statement.len() + request.request_id.len();
         let bytes = texts + memory::of_map(&request.settings) + properties;
         check_size(bytes)?;
-        self.memory.check()?;
+        if caller.local.is_none() {
+            self.memory.check()?;
+            if request.local.is_some() {
+                let message = "a job manager accepts only `statement`; send each statement as that";
+                return Err(Status::unimplemented(message));
+            }
+        }
         let (operation, turn) = session.add_operation(&request.request_id, &self.memory)?;
         let operation_id = operation.id.clone();
         if let Some(turn) = turn {
@@ -187,7 +250,8 @@ impl SqlService for SqlApi {
                 caller,
                 operation,
             };
-            tokio::spawn(execution.run(request, turn, self.memory.charge(bytes)));
+            let charge = self.memory.charge(bytes);
+            self.executions.spawn(execution.run(request, turn, charge));
         }
         Ok(Response::new(v1::ExecuteStatementResponse { operation_id }))
     }
@@ -233,7 +297,7 @@ impl SqlService for SqlApi {
         let (caller, request) = self.enter(request)?;
         let session = self.session(&caller, &request.session_id)?;
         let operation = session.operation(&request.operation_id)?;
-        let page = operation.fetch(request.token, request.max_rows, wait(request.wait_ms));
+        let page = operation.fetch(&request, wait(request.wait_ms));
         let (page, format) = (page.await?, request.format());
         let encoded = tokio::task::spawn_blocking(move || page.encode(format)).await;
         let encoded = encoded.map_err(|error| Status::internal(error.to_string()))?;

@@ -1,17 +1,21 @@
 //! What the execution of a statement and its client share: the status and the unfetched rows.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 use weir_dataflow::Batch;
+use weir_expr::Zone;
 use weir_proto::v1::sql_operation::State;
 use weir_proto::v1::{self, SqlValueFormat};
+use weir_sql::PlannedQuery;
 
 use super::error::StatementError;
+use super::local::Statements;
 use super::memory::{Charge, Memory};
 use super::pages::{Pages, WrongToken};
 use super::rows::Layout;
@@ -22,9 +26,12 @@ const PAGE_ROWS_MAX: u32 = 10_000;
 
 pub struct Operation {
     pub id: String,
-    pub request_id: String,
+    request_id: String,
     /// Cancelled by the client, or when the session ends.
     pub stopped: CancellationToken,
+    /// In a script: the statements that follow, and the query that is planned.
+    pub rest: Mutex<Statements>,
+    pub query: OnceLock<(PlannedQuery, Zone)>,
     shared: watch::Sender<Shared>,
 }
 
@@ -65,8 +72,14 @@ impl Operation {
             id,
             request_id: request_id.to_owned(),
             stopped,
+            rest: Mutex::default(),
+            query: OnceLock::new(),
             shared: watch::Sender::new(shared),
         }
+    }
+
+    pub fn has_request(&self, id: &str) -> bool {
+        !id.is_empty() && self.request_id == id
     }
 
     pub fn status(&self) -> v1::SqlOperation {
@@ -140,7 +153,12 @@ impl Operation {
             .ok();
     }
 
-    pub async fn fetch(&self, token: u64, rows: u32, wait: Duration) -> Result<Page, Status> {
+    pub async fn fetch(
+        &self,
+        request: &v1::FetchResultsRequest,
+        wait: Duration,
+    ) -> Result<Page, Status> {
+        let token = request.token;
         let is_repeated = self.change(|shared| shared.pages.seek(token))?;
         let seen = self.status();
         let is_ready = |shared: &Shared| match token {
@@ -150,7 +168,8 @@ impl Operation {
         if !is_repeated {
             timeout(wait, self.until(is_ready)).await.ok();
         }
-        let rows = match rows {
+        let rows = match request.max_rows {
+            _ if request.format() == SqlValueFormat::Arrow => u32::MAX,
             0 => PAGE_ROWS_DEFAULT,
             rows => rows.min(PAGE_ROWS_MAX),
         };
@@ -211,9 +230,9 @@ impl Shared {
         Ok(Page {
             response: v1::FetchResultsResponse {
                 operation: Some(self.status.clone()),
-                rows: Vec::new(),
                 next_token,
                 end: self.is_exhausted(),
+                ..v1::FetchResultsResponse::default()
             },
             layouts: Arc::clone(&self.layouts),
             batches,
@@ -223,12 +242,33 @@ impl Shared {
 
 impl Page {
     pub fn encode(mut self, format: SqlValueFormat) -> Result<v1::FetchResultsResponse, Status> {
+        if format == SqlValueFormat::Arrow {
+            return self.encode_arrow();
+        }
         for (sink, batch) in &self.batches {
             let layout = self.layouts.get(*sink as usize);
             let layout = layout.ok_or_else(|| Status::internal("the rows have an unknown sink"))?;
             self.response
                 .rows
                 .extend(layout.encode(*sink, batch, format)?);
+        }
+        Ok(self.response)
+    }
+
+    fn encode_arrow(mut self) -> Result<v1::FetchResultsResponse, Status> {
+        match &*self.layouts {
+            [] => {}
+            [layout] => {
+                let batches = self.batches.iter().map(|(_, batch)| batch);
+                let encoded = layout.encode_arrow(batches);
+                (self.response.arrow, self.response.row_kinds) = encoded.map_err(|error| {
+                    Status::internal(format!("cannot encode the result: {error}"))
+                })?;
+            }
+            _ => {
+                let message = "a preview with several sinks has no Arrow format; use JSON or text";
+                return Err(Status::invalid_argument(message));
+            }
         }
         Ok(self.response)
     }

@@ -107,6 +107,9 @@ impl Planner {
 impl Planning {
     /// An empty session with the cluster's job defaults.
     pub fn new_session(&self) -> Result<Session, Status> {
+        if let Some(local) = &self.caller.local {
+            return Ok(local.template.lock().clone());
+        }
         let defaults = SessionDefaults {
             connectors: self.planner.connectors,
             default_parallelism: 0,
@@ -153,10 +156,32 @@ impl Planning {
     ) -> Result<Planned, StatementError> {
         let mut copy = self.catalog_copy();
         copy.read_only_reason = read_only_reason;
-        let plan = executor::plan(session, statement, &self.caller.cluster, Some(&mut copy));
+        let cluster = &self.caller.cluster;
+        let shared = (!cluster.is_embedded()).then_some(&mut copy);
+        let plan = executor::plan(session, statement, cluster, shared);
         let planned = self.runtime.block_on(plan);
         *self.cache() = copy.known;
         Ok(planned?)
+    }
+
+    /// Like [`Self::execute`], with all the files and jars of the process.
+    pub fn execute_locally(
+        &mut self,
+        session: &mut Session,
+        statement: &Spanned,
+    ) -> Result<Planned, StatementError> {
+        session.restrict(self.cancellation.clone(), LocalPaths::default());
+        let profile = session.options().get(PROFILE.key).unwrap_or_default();
+        let java = self
+            .planner
+            .java
+            .resolver(&self.caller.principal, profile)?;
+        session.use_java(java);
+        let planned = self.execute(session, statement, None)?;
+        if let Some(local) = &self.caller.local {
+            local.remains.lock().options = Some(session.options().clone());
+        }
+        Ok(planned)
     }
 
     /// Like [`Self::execute`], but neither the session nor the catalog gets the table of CREATE TABLE AS.

@@ -3,10 +3,12 @@
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, BooleanArray, RecordBatch, StringArray};
-use arrow::datatypes::{FieldRef, Schema};
+use arrow::compute::cast;
+use arrow::datatypes::{DataType, Field, FieldRef, IntervalUnit, Schema, SchemaRef};
+use arrow::ipc::writer::StreamWriter;
 use tonic::Status;
-use weir_dataflow::types::{LogicalField, LogicalType};
-use weir_dataflow::{Batch, RowKind};
+use weir_dataflow::types::LogicalField;
+use weir_dataflow::{Batch, RowKind, variant};
 use weir_expr::Zone;
 use weir_proto::v1::{self, SqlValueFormat, sql_row};
 
@@ -16,6 +18,8 @@ use crate::values::{self, ValueError};
 /// The columns that a client sees. Batches may have further ones.
 pub struct Layout {
     columns: Vec<(String, LogicalField)>,
+    /// The same columns, in types that every Arrow library can read.
+    schema: SchemaRef,
     zone: Zone,
 }
 
@@ -39,7 +43,15 @@ impl Layout {
                 },
             ));
         }
-        Ok(Self { columns, zone })
+        let fields = fields.iter();
+        let fields =
+            fields.map(|field| Field::new(field.name(), portable(field.data_type()), true));
+        let schema = Arc::new(Schema::new(fields.collect::<Vec<_>>()));
+        Ok(Self {
+            columns,
+            schema,
+            zone,
+        })
     }
 
     /// The result of SHOW and similar statements. `boolean` is the only column that is not STRING.
@@ -48,29 +60,23 @@ impl Layout {
         boolean: Option<usize>,
         rows: &[Vec<Option<String>>],
     ) -> Result<(Self, Batch), Status> {
-        let (mut columns, mut arrays) = (Vec::new(), Vec::<ArrayRef>::new());
-        for (at, name) in names.iter().enumerate() {
+        let column = |(at, name): (usize, &str)| {
             let cells = rows
                 .iter()
                 .map(|row| row.get(at).and_then(Option::as_deref));
-            let logical_type = if boolean == Some(at) {
-                let flags = cells.map(|cell| cell.map(|it| it == "TRUE"));
-                arrays.push(Arc::new(flags.collect::<BooleanArray>()));
-                LogicalType::Boolean
+            let array: ArrayRef = if boolean == Some(at) {
+                let flags = cells.map(|cell| cell.map(|text| text == "TRUE"));
+                Arc::new(flags.collect::<BooleanArray>())
             } else {
-                arrays.push(Arc::new(cells.collect::<StringArray>()));
-                LogicalType::VarChar(u32::MAX)
+                Arc::new(cells.collect::<StringArray>())
             };
-            columns.push((
-                name.as_ref().to_owned(),
-                LogicalField::nullable(logical_type),
-            ));
-        }
-        let fields: Vec<_> = columns.iter().map(|(name, it)| it.to_field(name)).collect();
-        let data = RecordBatch::try_new(Arc::new(Schema::new(fields)), arrays);
+            (name.to_owned(), array, true)
+        };
+        let columns = names.iter().map(AsRef::as_ref).enumerate().map(column);
+        let data = RecordBatch::try_from_iter_with_nullable(columns);
         let data = data.map_err(|error| Status::internal(error.to_string()))?;
-        let zone = Zone::Utc;
-        Ok((Self { columns, zone }, Batch::inserts(data)))
+        let layout = Self::new(data.schema().fields(), Zone::Utc)?;
+        Ok((layout, Batch::inserts(data)))
     }
 
     pub fn columns(&self) -> Vec<v1::SqlColumn> {
@@ -95,17 +101,54 @@ impl Layout {
         for ((_, field), column) in self.columns.iter().zip(batch.data().columns()) {
             let of = &field.logical_type;
             let texts = match format {
-                SqlValueFormat::Unspecified | SqlValueFormat::Text => {
-                    values::texts(column, of, self.zone)
-                }
                 SqlValueFormat::Json => values::json(column, of, Zone::Utc),
                 SqlValueFormat::FlinkJson => values::json(column, of, self.zone),
+                _ => values::texts(column, of, self.zone),
             };
             for (row, text) in rows.iter_mut().zip(texts?) {
                 row.values.push(v1::SqlValue { text });
             }
         }
         Ok(rows)
+    }
+
+    /// An IPC stream with one record batch, and the kinds of its rows.
+    pub fn encode_arrow<'a>(
+        &self,
+        batches: impl Iterator<Item = &'a Batch>,
+    ) -> weir_dataflow::Result<(Vec<u8>, Vec<u8>)> {
+        let mut parts = Vec::new();
+        for batch in batches {
+            let mut columns = Vec::new();
+            for (column, field) in batch.data().columns().iter().zip(self.schema.fields()) {
+                columns.push(cast(&variant::to_text(column)?, field.data_type())?);
+            }
+            parts.push(batch.with_data(RecordBatch::try_new(self.schema.clone(), columns)?)?);
+        }
+        if parts.is_empty() {
+            parts.push(Batch::inserts(RecordBatch::new_empty(self.schema.clone())));
+        }
+        let rows = Batch::concat(&parts)?;
+        let mut writer = StreamWriter::try_new(Vec::new(), &self.schema)?;
+        writer.write(rows.data())?;
+        Ok((writer.into_inner()?, rows.kinds_to_bytes()))
+    }
+}
+
+/// pyarrow has no array of year-month intervals, and no VARIANT.
+fn portable(data_type: &DataType) -> DataType {
+    let field = |field: &FieldRef| {
+        Arc::new(Field::clone(field).with_data_type(portable(field.data_type())))
+    };
+    match data_type {
+        _ if variant::is_variant(data_type) => DataType::Utf8,
+        DataType::Interval(IntervalUnit::YearMonth) => {
+            DataType::Interval(IntervalUnit::MonthDayNano)
+        }
+        DataType::List(element) => DataType::List(field(element)),
+        DataType::Map(entries, sorted) => DataType::Map(field(entries), *sorted),
+        DataType::Struct(fields) => DataType::Struct(fields.iter().map(field).collect()),
+        other => other.clone(),
     }
 }
 

@@ -12,6 +12,7 @@ use tonic::Status;
 use weir_access::Principal;
 use weir_proto::v1;
 
+use super::caller::Caller;
 use super::memory::{Charge, Memory};
 use super::operation::Operation;
 
@@ -26,6 +27,8 @@ pub struct Options {
     pub owner: Principal,
     pub is_lenient: bool,
     pub idle_timeout: Duration,
+    /// It does not expire, and can have any number of operations.
+    is_local: bool,
 }
 
 /// What statements change.
@@ -70,7 +73,7 @@ pub struct Turn {
 pub struct InUse(Arc<Session>);
 
 impl Options {
-    pub fn new(owner: Principal, request: &v1::OpenSessionRequest) -> Result<Self, Status> {
+    pub fn new(owner: &Caller, request: &v1::OpenSessionRequest) -> Result<Self, Status> {
         let idle_ms = match request.idle_timeout_ms {
             0 => IDLE_TIMEOUT_DEFAULT_MS,
             ms if IDLE_TIMEOUT_MS.contains(&ms) => ms,
@@ -81,7 +84,8 @@ impl Options {
             }
         };
         Ok(Self {
-            owner,
+            owner: owner.principal.clone(),
+            is_local: owner.local.is_some(),
             is_lenient: request.lenient,
             idle_timeout: Duration::from_millis(idle_ms),
         })
@@ -165,12 +169,10 @@ impl Session {
         memory: &Memory,
     ) -> Result<(Arc<Operation>, Option<Turn>), Status> {
         let Operations { open, last } = &mut *self.operations.lock();
-        let is_repeated =
-            |it: &&Arc<Operation>| !request_id.is_empty() && it.request_id == request_id;
-        if let Some(known) = open.iter().find(is_repeated) {
+        if let Some(known) = open.iter().find(|known| known.has_request(request_id)) {
             return Ok((Arc::clone(known), None));
         }
-        if open.len() >= OPERATIONS_MAX {
+        if open.len() >= OPERATIONS_MAX && !self.options.is_local {
             // Flink's JDBC driver never closes the operation of a statement without a result.
             let oldest = open.iter().position(|it| it.is_exhausted());
             open.remove(oldest.ok_or_else(|| {
@@ -187,18 +189,22 @@ impl Session {
         Ok((operation, Some(Turn { previous, _next })))
     }
 
+    /// By its ID or that of its request.
     pub fn operation(&self, id: &str) -> Result<Arc<Operation>, Status> {
         let operations = self.operations.lock();
-        let found = operations.open.iter().find(|it| it.id == id).cloned();
-        found.ok_or_else(|| {
+        let mut open = operations.open.iter();
+        let found = open.find(|operation| operation.id == id || operation.has_request(id));
+        found.cloned().ok_or_else(|| {
             let id = id.escape_debug();
             Status::not_found(format!("operation '{id}' does not exist in this session"))
         })
     }
 
     pub fn close_operation(&self, id: &str) -> Result<(), Status> {
-        self.operation(id)?.cancel();
-        self.operations.lock().open.retain(|it| it.id != id);
+        let closed = self.operation(id)?;
+        closed.cancel();
+        let open = &mut self.operations.lock().open;
+        open.retain(|operation| operation.id != closed.id);
         Ok(())
     }
 
@@ -207,7 +213,7 @@ impl Session {
         loop {
             let idle_since = {
                 let usage = self.usage.lock();
-                if usage.calls == 0 {
+                if usage.calls == 0 && !self.options.is_local {
                     usage.last_call
                 } else {
                     Instant::now()

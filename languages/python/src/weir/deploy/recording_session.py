@@ -69,8 +69,11 @@ class _NoProcess:
 
     closed = False
 
-    def call(self, *_: object, **__: object) -> Message:
-        return {}
+    def sql(self, *_: object, **__: object) -> Message:
+        return {"operation": {"state": "STATE_FINISHED", "kind": "SQL_STATEMENT_KIND_COMMAND"}, "end": True, "arrow": b""}
+
+    def release(self, _: str) -> None:
+        pass
 
     def close(self, **_: object) -> None:
         self.closed = True

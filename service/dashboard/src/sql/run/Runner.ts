@@ -18,7 +18,6 @@ import type { Failure, RunState, RunStatus, StatementRun } from "./state";
 
 const MAX_RESULTS = 10;
 const JOB_POLL_MS = 500;
-const NO_PREVIEW = "The leading job manager is too old to preview an INSERT. Upgrade it, or use Submit job.";
 
 export interface RunRequest {
   sql: string;
@@ -80,7 +79,6 @@ export class Runner {
       this.set({ statements: queue, notice: queue.length === 0 ? "There is no statement to run." : undefined });
       if (queue.length === 0 || queue.some(({ failure }) => failure)) return;
       const { session, isEmpty } = await this.sessionFor(source, signal);
-      if (!submit && !session.supportsPreview && checked.statements.some(isInsert)) throw new Error(NO_PREVIEW);
       for (const [index, { text, start }] of queue.entries()) {
         // An unbounded preview never ends, so later statements run beside it.
         const status = await new Promise<RunStatus>((resolve) => {
@@ -192,10 +190,6 @@ function enqueue({ statement, kind, error }: CheckedStatement, fromEditor: boole
   const run = { text: statement?.text ?? "", start: fromEditor ? statement?.start : undefined };
   if (!error || kind !== SqlStatementKind.UNSPECIFIED) return { ...run, status: "queued" };
   return { ...run, status: "failed", failure: { ...error, position: run.start && error.position } };
-}
-
-function isInsert({ kind }: CheckedStatement): boolean {
-  return kind === SqlStatementKind.INSERT;
 }
 
 function failureOf(error: unknown): Failure {

@@ -28,16 +28,13 @@ export class Session {
   private readonly heartbeat = setInterval(() => void this.isAlive().catch(() => undefined), HEARTBEAT_MS);
   private ended = false;
 
-  private constructor(
-    private readonly sessionId: string,
-    readonly supportsPreview: boolean,
-  ) {}
+  private constructor(private readonly sessionId: string) {}
 
   static async open(signal: AbortSignal): Promise<Session> {
     // Not aborted, because only the response tells which session to close.
     const request = { name: "dashboard", idleTimeoutMs: BigInt(IDLE_TIMEOUT_MS) };
     const opened = await retry(signal, () => api.sql.openSession(request, { timeoutMs: TIMEOUT_MS }));
-    const session = new Session(opened.sessionId, opened.supportsPreview);
+    const session = new Session(opened.sessionId);
     if (signal.aborted) void session.close();
     signal.throwIfAborted();
     return session;
