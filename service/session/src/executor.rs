@@ -114,13 +114,13 @@ impl Planned {
                 rows,
             }),
             StatementResult::Job(job) => {
-                let first = cluster.submit_graph(job.graph, "").await;
-                Outcome::Insert(match (first, job.updating_graph) {
-                    (Err(refusal), Some(graph)) if refusal.offers(Action::PlanUpdates) => {
-                        cluster.submit_graph(*graph, "").await?
+                let mut result = cluster.submit_graph(job.graph, "").await;
+                for graph in job.earlier_graphs {
+                    if matches!(&result, Err(refusal) if refusal.offers(Action::PlanUpdates)) {
+                        result = cluster.submit_graph(graph, "").await;
                     }
-                    (result, _) => result?,
-                })
+                }
+                Outcome::Insert(result?)
             }
             StatementResult::Query(query) => Outcome::Query(query),
             StatementResult::Jobs(statement) => {
