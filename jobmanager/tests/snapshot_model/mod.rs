@@ -166,6 +166,7 @@ fn answers_are_lost_and_checkpoints_time_out() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn the_attempt_fails_at_any_time_and_a_task_manager_may_go_on() {
     let budget = Budget {
         checkpoints: 2,
@@ -350,6 +351,7 @@ fn a_lost_object_leads_to_the_older_checkpoint_and_never_to_an_empty_start() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn without_the_setting_damage_never_repeats_committed_rows() {
     let submission = Submission {
         retained: 2,
@@ -368,6 +370,7 @@ fn without_the_setting_damage_never_repeats_committed_rows() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_commit_marker_is_written_only_after_all_commits() {
     for (checkpoints, failures, failures_alone, losses, elections) in [
         (2, 1, 0, 0, 0),

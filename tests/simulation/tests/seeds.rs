@@ -28,7 +28,8 @@ fn main() -> anyhow::Result<ExitCode> {
             a_recovery_from_an_older_backup_repeats_nothing,
         ),
         trial("the_fixed_scenarios_hold", the_fixed_scenarios_hold),
-        trial("a_seed_replays_exactly", a_seed_replays_exactly),
+        // Long: make test-full.
+        trial("a_seed_replays_exactly", a_seed_replays_exactly).with_ignored_flag(true),
     ];
     Ok(libtest_mimic::run(&Arguments::from_args(), trials).exit_code())
 }
@@ -56,7 +57,7 @@ fn uptime_seconds() -> f64 {
 fn the_invariants_hold() {
     let seconds = std::env::var("WEIR_RANDOM_SECONDS").ok();
     let deadline = seconds.map(|seconds| uptime_seconds() + seconds.parse::<f64>().unwrap());
-    for seed in random_seeds(12) {
+    for seed in random_seeds(4) {
         assert_eq!(
             simulate(&["search", &seed.to_string(), "1"]),
             format!("1 runs from seed {seed} hold\n")

@@ -107,6 +107,7 @@ fn a_reactive_job_follows_the_task_managers_that_come_and_die() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_task_manager_that_comes_back_in_time_changes_no_parallelism() {
     let kafka = SharedKafka::connect().unwrap();
     let stream = stream(&kafka, "adaptive", 60_000);

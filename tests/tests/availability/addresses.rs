@@ -64,6 +64,7 @@ fn job_managers_with_replaced_disks_move_to_new_addresses() {
 
 /// The others keep running, so their `jobmanager.peers` still has the old address.
 #[test]
+#[ignore = "long: make test-full"]
 fn job_managers_move_one_at_a_time() {
     let mut cluster = three_job_managers();
     for index in 0..3 {

@@ -89,6 +89,7 @@ fn a_paced_source_ignores_a_clock_that_is_set_back() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_disk_can_be_replaced_after_the_clock_was_set_back() {
     let mut cluster = three_job_managers();
     cluster.use_environment(FakeClock::new(&cluster, 3600).environment());

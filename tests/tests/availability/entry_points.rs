@@ -11,7 +11,7 @@ use weir_tests::cluster::{Cluster, ClusterOptions};
 use weir_tests::eventually::eventually;
 use weir_tests::metrics::get;
 use weir_tests::ports::free_port;
-use weir_tests::process::{released_binary, weir};
+use weir_tests::process::weir;
 use weir_tests::said::said;
 use weir_tests::tls::write_certificates;
 use weir_tests::wire::Wire;
@@ -60,6 +60,7 @@ fn wait_for_probe(address: &str, path: &str, code: &str) {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn followers_forward_calls_to_the_current_leader() {
     let cluster = Cluster::start(options(2)).unwrap();
     let leader = cluster.leader().unwrap();
@@ -105,12 +106,12 @@ fn readiness_needs_a_leader_and_liveness_does_not() {
     cluster.kill_job_manager(1);
     cluster.kill_job_manager(2);
     for address in &addresses[..2] {
-        wait_for_probe(address, "/healthz?ready", "503");
+        wait_for_probe(address, "/readyz", "503");
         wait_for_probe(address, "/healthz", "200");
     }
     cluster.start_job_manager(2).unwrap();
     for index in [0, 1, 3] {
-        wait_for_probe(&addresses[index], "/healthz?ready", "200");
+        wait_for_probe(&addresses[index], "/readyz", "200");
     }
 }
 
@@ -162,26 +163,6 @@ fn a_task_manager_is_neither_ready_nor_used_before_the_leader_reaches_it() {
 }
 
 #[test]
-#[ignore = "long: make test-full"]
-fn each_upgraded_job_manager_becomes_ready_among_released_ones() {
-    let mut cluster = Cluster::start(ClusterOptions {
-        binary: Some(released_binary().unwrap()),
-        ..options(2)
-    })
-    .unwrap();
-    let job = cluster.submit(JOB, &[]).unwrap();
-    let leader = cluster.leader().unwrap();
-    cluster.use_binary(None);
-    for index in [(leader + 1) % 3, (leader + 2) % 3, leader] {
-        cluster.stop_job_manager(index).unwrap();
-        let address = next_health_address(&mut cluster);
-        cluster.start_job_manager(index).unwrap();
-        wait_for_probe(&address, "/healthz?ready", "200");
-        get_job(&cluster.addresses[index], &job).unwrap();
-    }
-}
-
-#[test]
 fn running_processes_use_renewed_certificates() {
     let folder = tempfile::tempdir().unwrap();
     write_certificates(folder.path()).unwrap();
@@ -206,7 +187,7 @@ fn running_processes_use_renewed_certificates() {
     }
     std::fs::write(folder.path().join("key.pem"), "").unwrap();
     let mut list = weir();
-    list.args(["list", "--jobmanager", &cluster.addresses[0]]);
+    list.args(["job", "list", "--jobmanager", &cluster.addresses[0]]);
     for (key, value) in weir_tests::tls::settings(complete.path()) {
         list.arg("--conf").arg(format!("{key}={value}"));
     }

@@ -66,6 +66,7 @@ fn a_job_leaves_a_full_disk() {
 
 /// The stateless pipeline does not fail, so region failover would keep the slot.
 #[test]
+#[ignore = "long: make test-full"]
 fn a_job_with_a_healthy_region_leaves_a_full_disk() {
     let test = "a_job_with_a_healthy_region_leaves_a_full_disk";
     with_full_disk(test, |cluster| {
@@ -106,11 +107,13 @@ fn without_storage(name: &str, block: Block, settings: &str) {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_job_leaves_a_task_manager_that_s3_refuses() {
     without_storage("refuses-one", Block::Forbidden, "");
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_job_leaves_a_task_manager_whose_uploads_hang() {
     let timeout = "SET 'execution.checkpointing.timeout' = '3 s';";
     without_storage("ignores-one", Block::Silence, timeout);

@@ -40,6 +40,7 @@ impl Observer {
             while !stopped.load(Ordering::Acquire) {
                 let mut command = weir();
                 command.args([
+                    "job",
                     "status",
                     &job,
                     "--format",
@@ -111,7 +112,7 @@ fn next_checkpoint(cluster: &Cluster, job: &str, after: &str) {
 
 fn change(cluster: &Cluster, arguments: &[&str]) -> (bool, String) {
     let mut command = weir();
-    command.arg("jobmanager").args(arguments);
+    command.args(["cluster", "jobmanager"]).args(arguments);
     command.arg("--jobmanager").arg(cluster.addresses.join(","));
     let output = run(&mut command, Duration::from_secs(90)).unwrap();
     let said = String::from_utf8_lossy(&output.stderr).into_owned();
@@ -279,6 +280,7 @@ fn job_managers_are_never_the_reason_for_a_restart() {
 
 /// A caller that did not get its answer repeats its submission, to another job manager after the first one died.
 #[test]
+#[ignore = "long: make test-full"]
 fn a_repeated_submission_gives_the_same_job() {
     let mut cluster = Cluster::start(ClusterOptions {
         job_managers: 3,

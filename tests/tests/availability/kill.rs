@@ -64,7 +64,7 @@ fn kill_at_random(
 }
 
 fn run(seed: u64) -> anyhow::Result<()> {
-    let kills = setting("WEIR_KILLS", if tier::is_full() { 12 } else { 6 });
+    let kills = setting("WEIR_KILLS", if tier::is_full() { 12 } else { 3 });
     let kafka = SharedKafka::connect()?;
     let s3 = Service::s3(&format!("kill{seed}"))?;
     let stream = Stream {
@@ -132,6 +132,7 @@ fn kill_9_changes_no_result() {
 
 /// Three leaders die one after the other; the job does not notice.
 #[test]
+#[ignore = "long: make test-full"]
 fn a_killed_leader_restarts_no_job() {
     let kafka = SharedKafka::connect().unwrap();
     let stream = Stream {

@@ -19,6 +19,7 @@ fn has_copies(cluster: &Cluster, job: &str, expected: bool) {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn the_data_directory_is_empty_after_jobs_are_cancelled_stopped_or_finished() {
     let cluster = Cluster::start(options(1, 1)).unwrap();
     let endless = numbers::script(&cluster, "");

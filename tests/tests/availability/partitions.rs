@@ -41,6 +41,7 @@ fn survives_a_cut(task_managers: usize, cut: impl Fn(&Cluster, Role, Vec<Role>))
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_leader_without_task_managers_hands_over_and_the_job_continues() {
     survives_a_cut(2, |cluster, leader, hosts| {
         hosts.iter().for_each(|it| cluster.partition(leader, *it));
@@ -107,6 +108,7 @@ fn an_isolated_task_manager_ends_its_subtasks_and_works_again_later() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn jobs_run_on_while_job_managers_are_reachable_without_a_quorum() {
     let mut cluster = Cluster::start(ClusterOptions {
         task_manager_conf: conf("taskmanager.isolation_timeout_ms", "3000"),

@@ -121,6 +121,7 @@ fn weir_serve_repeats_nothing() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_task_manager_whose_job_cannot_move_repeats_nothing() {
     let mut copy = Copy::new();
     let (mut cluster, job) = start(&mut copy, 1);
@@ -150,6 +151,7 @@ fn a_cluster_that_is_stopped_at_once_repeats_nothing() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_cluster_whose_followers_are_stopped_first_repeats_nothing() {
     let mut copy = Copy::new();
     let (mut cluster, job) = start(&mut copy, 3);

@@ -91,6 +91,7 @@ fn second(cluster: &Cluster, job: &str) -> usize {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_killed_task_manager_stops_only_the_pipelines_that_it_ran() {
     let kafka = SharedKafka::connect().unwrap();
     let stream = Stream {

@@ -6,6 +6,7 @@ use weir_tests::cluster::{Cluster, ClusterOptions};
 use weir_tests::eventually::eventually;
 use weir_tests::services::SharedKafka;
 use weir_tests::stream::Stream;
+use weir_tests::tier;
 
 fn most_subtasks_of_a_vertex(cluster: &Cluster, job: &str) -> usize {
     let status = cluster.status(job).unwrap();
@@ -20,7 +21,7 @@ fn a_running_job_is_rescaled_up_and_down() {
     let stream = Stream {
         brokers: kafka.address(),
         name: "rescale".to_owned(),
-        records: 90_000,
+        records: if tier::is_full() { 90_000 } else { 36_000 },
         keys: 100,
         partitions: 4,
     };
@@ -34,7 +35,7 @@ fn a_running_job_is_rescaled_up_and_down() {
     let cluster = Cluster::start(options).unwrap();
     let folder = cluster.dir.path().display().to_string();
     let script = stream.script(&format!("file://{folder}/checkpoints"), "500 ms");
-    let feed = stream.feed(Duration::from_secs(10));
+    let feed = stream.feed(Duration::from_secs(if tier::is_full() { 10 } else { 4 }));
     let job = cluster.submit(&script, &["--parallelism", "2"]).unwrap();
     cluster
         .wait_for_state(&job, "RUNNING", Duration::from_secs(60))

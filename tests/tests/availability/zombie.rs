@@ -7,12 +7,13 @@ use weir_tests::cluster::{Cluster, ClusterOptions};
 use weir_tests::eventually::eventually;
 use weir_tests::services::SharedKafka;
 use weir_tests::stream::Stream;
+use weir_tests::tier;
 
 fn start(name: &str, kafka: &SharedKafka) -> (Stream, Cluster, String) {
     let stream = Stream {
         brokers: kafka.address(),
         name: name.to_owned(),
-        records: 80_000,
+        records: if tier::is_full() { 80_000 } else { 20_000 },
         keys: 50,
         partitions: 2,
     };
@@ -53,7 +54,7 @@ fn attempt(cluster: &Cluster, job: &str) -> u64 {
 fn a_paused_task_manager_is_refused_when_it_comes_back() {
     let kafka = SharedKafka::connect().unwrap();
     let (stream, cluster, job) = start("zombie", &kafka);
-    let feed = stream.feed(Duration::from_secs(20));
+    let feed = stream.feed(Duration::from_secs(if tier::is_full() { 20 } else { 5 }));
     cluster
         .wait_for_checkpoint_after_now(&job, Duration::from_secs(60))
         .unwrap();

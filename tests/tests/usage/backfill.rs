@@ -52,6 +52,7 @@ fn wrong_flags_are_usage_errors() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_backfill_is_offered_planned_cancelled_and_completed() {
     let service = Service::with_conf(&[("applications.rollback_window_ms", "500")]).unwrap();
     service.write("input/1.csv", "100\n200\n400\n");
@@ -65,9 +66,9 @@ fn a_backfill_is_offered_planned_cancelled_and_completed() {
         .fine();
     wait_for_row(&service, "[0, 700]");
     assert_logs_omit_checkpoints(&service);
-    for command in ["cancel-backfill", "cancel"] {
-        service.app(&[command, "sums"]).refuses(&["backfill"]);
-    }
+    service
+        .app(&["cancel-backfill", "sums"])
+        .refuses(&["backfill"]);
 
     let deploy = |flags: &[&str]| service.app(&[&["deploy", "sums.yaml"], flags].concat());
     service.write(
@@ -120,7 +121,7 @@ fn interrupt_and_cancel(service: &Service) {
     assert_says(status.fine(), "  progress: ");
     assert_ne!(service.app_json(&["history", "sums"])["progress"], "");
     assert_says(
-        service.app(&["cancel", "sums"]).fine(),
+        service.app(&["cancel-backfill", "sums"]).fine(),
         "version 1, backfill cancelled",
     );
 }

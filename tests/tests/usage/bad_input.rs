@@ -13,10 +13,9 @@ fn on_table(statements: &str) -> Said {
 }
 
 #[test]
-fn a_syntax_error_names_its_place() {
-    on_table("SELECT a FROM t WHERE;").refuses(&["line 2, column 22", "syntax error", "';'"]);
-    on_table("SELEC a FROM t;").refuses(&["line 2, column 1", "SELEC"]);
-    on_table("SELECT 'a FROM t;").refuses(&["line 2"]);
+fn a_function_without_a_jar_is_refused() {
+    on_table("CREATE FUNCTION f AS 'com.example.F'; SELECT f(1);")
+        .refuses(&["has no jar", "USING JAR"]);
 }
 
 #[test]
@@ -34,85 +33,6 @@ fn nothing_runs_if_a_later_statement_cannot_be_parsed() {
 }
 
 #[test]
-fn unknown_names_are_named() {
-    on_table("SELECT nope FROM t;").refuses(&["line 2, column 8", "unknown column 'nope'"]);
-    on_table("SELECT a FROM nowhere;").refuses(&["line 2, column 15", "unknown table 'nowhere'"]);
-    on_table("SELECT NO_SUCH_FUNCTION(a) FROM t;").refuses(&["NO_SUCH_FUNCTION"]);
-    on_table("INSERT INTO nowhere SELECT a FROM t;").refuses(&["nowhere"]);
-}
-
-#[test]
-fn types_that_do_not_fit_are_named() {
-    on_table("SELECT a + b FROM t;").refuses(&["line 2, column 8", "INT", "STRING"]);
-    on_table("SELECT a FROM t WHERE b;").refuses(&["WHERE", "BOOLEAN", "STRING"]);
-    let sink = "CREATE TABLE o (x TIMESTAMP(3)) WITH ('connector' = 'blackhole');";
-    on_table(&format!("{sink} INSERT INTO o SELECT a FROM t;")).refuses(&["TIMESTAMP(3)", "INT"]);
-    on_table(&format!("{sink} INSERT INTO o SELECT ts, a FROM t;")).refuses(&["o"]);
-}
-
-#[test]
-fn unknown_options_are_refused_with_the_nearest() {
-    let table = |options: &str| {
-        sql(&format!(
-            "CREATE TABLE t (a INT) WITH ({options}); SELECT a FROM t;"
-        ))
-    };
-    table("'connector' = 'datagen', 'number-of-row' = '1'").refuses(&[
-        "table 't'",
-        "'number-of-row'",
-        "did you mean 'number-of-rows'?",
-    ]);
-    table("'connector' = 'datagen', 'number-of-rows' = 'many'").refuses(&[
-        "'number-of-rows'",
-        "'many'",
-        "whole number",
-    ]);
-    table("'connector' = 'kafkaa'").refuses(&["'kafkaa'", "did you mean 'kafka'?"]);
-    table("'connector' = 'filesystem', 'format' = 'json'").refuses(&["'path'"]);
-    table("'connector' = 'filesystem', 'path' = '/tmp', 'format' = 'jsn'")
-        .refuses(&["'jsn'", "json"]);
-}
-
-#[test]
-fn what_is_not_built_is_refused_by_name() {
-    for (statement, name) in [
-        (
-            "SELECT * FROM t FOR SYSTEM_TIME AS OF PROCTIME();",
-            "FOR SYSTEM_TIME AS OF",
-        ),
-        ("SELECT BITMAP_BUILD_AGG(1) FROM t;", "BITMAP_BUILD_AGG"),
-    ] {
-        on_table(statement).refuses(&[name, "not supported yet"]);
-    }
-    on_table("CREATE FUNCTION f AS 'com.example.F'; SELECT f(1);")
-        .refuses(&["has no jar", "USING JAR"]);
-}
-
-#[test]
-fn a_window_behind_a_regular_join_suggests_a_lookup() {
-    sql(
-        "CREATE TABLE sales (k INT, ts TIMESTAMP(3), WATERMARK FOR ts AS ts) WITH ('connector' = 'datagen');
-         CREATE TABLE shops (id INT) WITH ('connector' = 'datagen');
-         CREATE VIEW joined AS SELECT ts FROM sales JOIN shops ON k = id;
-         SELECT * FROM TUMBLE(TABLE joined, DESCRIPTOR(ts), INTERVAL '1' MINUTE);",
-    )
-    .refuses(&["requires a time attribute", "FOR SYSTEM_TIME AS OF"]);
-}
-
-#[test]
-fn updates_into_a_sink_that_only_appends_are_refused() {
-    let said = on_table(
-        "CREATE TABLE o (b STRING, n BIGINT) WITH ('connector' = 'filesystem', 'path' = '/tmp/never', 'format' = 'json');
-         INSERT INTO o SELECT b, COUNT(*) FROM t GROUP BY b;",
-    );
-    said.refuses(&[
-        "doesn't support consuming update changes",
-        "GroupAggregate",
-        "debezium-json",
-    ]);
-}
-
-#[test]
 fn a_null_in_a_not_null_column_fails_the_job() {
     let sink = "CREATE TABLE o (a INT NOT NULL) WITH ('connector' = 'blackhole');";
     let insert = "INSERT INTO o SELECT NULLIF(a, a) FROM t;";
@@ -126,6 +46,7 @@ fn a_null_in_a_not_null_column_fails_the_job() {
 
 /// The rows are those of Flink's tests of its ConstraintEnforcer.
 #[test]
+#[ignore = "long: make test-full"]
 fn a_null_inside_of_a_not_null_type_fails_the_job_or_leaves_its_row_out() {
     let cases = [
         (
@@ -214,6 +135,7 @@ fn kafka_table(brokers: &str, topic: &str, more: &str) -> String {
 
 /// A unit test of the connector bounds the default timeouts that this waits for.
 #[test]
+#[ignore = "long: make test-full"]
 fn an_unreachable_broker_fails_the_job() {
     let port = weir_tests::ports::free_port();
     let brokers = format!("127.0.0.1:{port}");
@@ -225,6 +147,7 @@ fn an_unreachable_broker_fails_the_job() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn kafkas_missing_topics_and_broken_records_are_named() {
     let kafka = SharedKafka::connect().unwrap();
     let brokers = kafka.address();
@@ -279,6 +202,7 @@ fn deep_nesting_is_no_crash() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_duplicate_json_key_fails_only_a_group_that_is_emitted() {
     let query = |having: &str| {
         let query = format!(

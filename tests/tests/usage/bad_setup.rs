@@ -42,10 +42,10 @@ fn with_checkpoints(folder: &Path, statements: &str) -> String {
     )
 }
 
-/// `weir ROLE --conf KEY=VALUE ...`
+/// `weir cluster ROLE --conf KEY=VALUE ...`
 fn role(name: &str, conf: &[&str]) -> Command {
     let mut command = weir();
-    command.arg(name);
+    command.args(["cluster", name]);
     for item in conf {
         command.args(["--conf", item]);
     }
@@ -58,7 +58,7 @@ fn an_unknown_configuration_key_is_refused_with_the_nearest() {
     let file = folder.path().join("weir.yaml");
     std::fs::write(&file, "taskmanager:\n  slot: 3\n").unwrap();
     let file = file.display().to_string();
-    weir_says(&["taskmanager", "--config", &file]).refuses(&[
+    weir_says(&["cluster", "taskmanager", "--config", &file]).refuses(&[
         "'taskmanager.slot'",
         "weir.yaml",
         "did you mean 'taskmanager.slots'?",
@@ -70,7 +70,8 @@ fn an_unknown_configuration_key_is_refused_with_the_nearest() {
     ]);
     said(&mut role("taskmanager", &["taskmanager.slots=many"]))
         .refuses(&["taskmanager.slots", "many"]);
-    weir_says(&["jobmanager", "--config", "/no/such/weir.yaml"]).refuses(&["/no/such/weir.yaml"]);
+    weir_says(&["cluster", "jobmanager", "--config", "/no/such/weir.yaml"])
+        .refuses(&["/no/such/weir.yaml"]);
 }
 
 #[test]
@@ -82,8 +83,8 @@ fn a_mistake_in_job_defaults_fails_at_startup_and_names_its_source() {
         "job_defaults:\n  execution.checkpointing.intervall: 10 s\n",
     )
     .unwrap();
-    for name in ["jobmanager", "taskmanager", "sql"] {
-        weir_says(&[name, "--config", &file]).refuses(&[
+    for command in ["cluster jobmanager", "cluster taskmanager", "sql"] {
+        said(weir().args(command.split(' ')).args(["--config", &file])).refuses(&[
             &format!("job_defaults in {file}"),
             "did you mean 'execution.checkpointing.interval'?",
         ]);
@@ -120,9 +121,10 @@ fn a_data_folder_that_cannot_be_written_is_named() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_job_manager_that_is_not_there_is_given_up_in_time() {
     let address = format!("127.0.0.1:{}", free_port());
-    let output = weir_says(&["list", "--jobmanager", &address]);
+    let output = weir_says(&["job", "list", "--jobmanager", &address]);
     output.refuses(&["cannot reach a leading job manager", &address]);
     let first = output.err.lines().next().unwrap();
     assert!(
@@ -138,7 +140,11 @@ fn a_job_manager_that_is_not_there_is_given_up_in_time() {
         output.err.matches("retrying for").count() <= 6,
         "{output:?}"
     );
-    weir_says(&["list", "--jobmanager", "localhost"]).refuses(&["localhost", "HOST:PORT"]);
+}
+
+#[test]
+fn an_address_without_a_port_is_refused() {
+    weir_says(&["job", "list", "--jobmanager", "localhost"]).refuses(&["localhost", "HOST:PORT"]);
 }
 
 #[test]
@@ -284,6 +290,7 @@ fn a_task_manager_of_another_cluster_says_why_it_finds_no_leader() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_job_manager_of_another_cluster_is_kept_out() {
     let addresses: Vec<String> = (0..3)
         .map(|_| format!("127.0.0.1:{}", free_port()))
@@ -319,7 +326,7 @@ fn a_job_manager_of_another_cluster_is_kept_out() {
     })
     .unwrap();
     eventually("the cluster works without it", WAIT, || {
-        let list = said(weir().args(["list", "--jobmanager", &addresses[..2].join(",")]));
+        let list = said(weir().args(["job", "list", "--jobmanager", &addresses[..2].join(",")]));
         (list.code == Some(0)).then_some(())
     })
     .unwrap();

@@ -114,6 +114,7 @@ fn configuration(dir: &Path, values: &[&str], name: &str) -> PathBuf {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn it_passes_helm_lint() {
     for values in [&[][..], &FULL, &PROFILES, &PRODUCTION] {
         let mut arguments = vec!["lint", "--strict", "."];
@@ -124,6 +125,7 @@ fn it_passes_helm_lint() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn what_it_renders_is_what_the_api_takes() {
     let dir = tempfile::tempdir().unwrap();
     for values in [
@@ -154,6 +156,7 @@ fn what_it_renders_is_what_the_api_takes() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_wrong_field_does_not_pass_the_validation() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("rendered.yaml");
@@ -168,6 +171,7 @@ fn a_wrong_field_does_not_pass_the_validation() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn wrong_values_are_refused_by_name() {
     let wrong = [
         ("jobmanager.replicas=2", "/jobmanager/replicas"),
@@ -205,6 +209,7 @@ fn paths(value: &Value, path: &str, found: &mut BTreeSet<String>) {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn the_full_set_sets_every_value() {
     let [mut defaults, mut full] = [BTreeSet::new(), BTreeSet::new()];
     paths(&yaml(&chart().join("values.yaml"))[0], "", &mut defaults);
@@ -269,7 +274,7 @@ fn pods_get_their_ids_and_names() {
         let container = &pod["containers"][0];
         assert_eq!(container["securityContext"]["readOnlyRootFilesystem"], true);
         let probed = |probe: &str| &container[probe]["httpGet"]["path"];
-        assert_eq!(probed("readinessProbe"), "/healthz?ready");
+        assert_eq!(probed("readinessProbe"), "/readyz");
         assert_eq!(probed("livenessProbe"), "/healthz");
         let environment = container["env"].as_array().unwrap();
         assert!(environment.iter().any(|entry| entry["name"] == variable));
@@ -283,6 +288,7 @@ fn pods_get_their_ids_and_names() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn scratch_space_on_the_node_is_requested() {
     for (value, expected) in [
         ("storage.size=30Gi", Some("30Gi")),
@@ -332,6 +338,7 @@ fn secrets_come_by_reference_only() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn exports_have_room_apart_from_the_raft_log() {
     let objects = objects(&["--set", "jobmanager.exportSpaceBytes=1073741824"]);
     let pod = &object(&objects, "StatefulSet", "weir-jobmanager")["spec"]["template"]["spec"];
@@ -365,7 +372,7 @@ fn the_binary_starts_with_a_pods_environment() {
     }
     let mut command = weir();
     command
-        .arg("jobmanager")
+        .args(["cluster", "jobmanager"])
         .env("WEIR_LOCAL_TOKEN_FILE", dir.path().join("admin-token"))
         .env("WEIR_CONFIG", &path)
         .env(

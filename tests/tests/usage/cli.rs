@@ -147,6 +147,7 @@ fn instants_are_shown_in_the_time_zone_of_the_session() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn rows_may_be_written_in_the_statement() {
     let shown = |query: &str| rows(&["--result", "changelog"], query).split_off(1);
     assert_eq!(shown("SELECT 1 + 1, 'a' || 'b'"), ["+I\t2\tab"]);
@@ -269,6 +270,7 @@ fn ctrl_c_ends_everything_quickly_and_leaves_nothing() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn an_insert_without_an_end_does_not_hold_up_the_next_statement() {
     let folder = tempfile::tempdir().unwrap();
     let mut child = weir()
@@ -401,6 +403,7 @@ fn clusters_are_worked_by_the_client_commands() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn rows_come_through_any_job_manager_and_nobody_has_to_reach_the_client() {
     let options = ClusterOptions {
         job_managers: 3,
@@ -438,6 +441,7 @@ fn rows_come_through_any_job_manager_and_nobody_has_to_reach_the_client() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_session_shows_and_stops_the_jobs_of_its_cluster() {
     let options = ClusterOptions {
         job_managers: 1,

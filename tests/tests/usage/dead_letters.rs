@@ -41,7 +41,7 @@ fn run_in(mode: &str, records: &str, columns: &str, query: &str) -> (Said, Value
     let result = said(
         weir()
             .current_dir(&directory)
-            .args(["run", "--local", "job.sql"]),
+            .args(["job", "run", "--local", "job.sql"]),
     );
     let mut letters = Vec::new();
     for file in directory
@@ -136,6 +136,7 @@ fn failures(values: &[&str], query: &str) -> (String, Vec<Value>) {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_pattern_goes_on_after_a_failed_expression() {
     let query = |measure: &str, define: &str| {
         format!(
@@ -169,6 +170,7 @@ fn a_pattern_goes_on_after_a_failed_expression() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_failed_argument_costs_only_a_match_that_reads_it() {
     for value in ["SUM(CAST(B.s AS INT))", "LAST(CAST(B.s AS INT))"] {
         let query = format!(
@@ -205,6 +207,7 @@ fn an_undecodable_record_of_a_lookup_table_is_one_letter() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn no_aggregate_counts_a_row_with_a_duplicate_key() {
     let select = "SELECT SUM(id) * 100 + CHAR_LENGTH(JSON_OBJECTAGG(KEY s VALUE id))";
     let window =
@@ -222,6 +225,7 @@ fn no_aggregate_counts_a_row_with_a_duplicate_key() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_failed_column_of_a_lookup_table_is_a_letter_of_each_row_that_asks() {
     let query = "SELECT side.n FROM (SELECT id, MOD(id, 2) + 1 AS k, PROCTIME() AS p FROM t) a
         JOIN side FOR SYSTEM_TIME AS OF a.p ON a.k = side.id AND a.id < side.n";
@@ -249,6 +253,7 @@ fn an_overflowing_sum_is_not_taken_for_a_sum_of_no_rows() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn an_overflowing_group_is_a_dead_letter_unless_a_join_would_show_its_absence() {
     let sums = "(SELECT id / 2 AS k, SUM(2000000000) AS total FROM t GROUP BY id / 2)";
     for (query, rows) in [
@@ -273,6 +278,7 @@ fn an_overflowing_group_is_a_dead_letter_unless_a_join_would_show_its_absence() 
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_table_that_cannot_hold_the_letters_is_refused() {
     for (columns, expected) in [
         ("(reasons STRING)", "no value for column 'reasons'"),

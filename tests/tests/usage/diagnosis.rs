@@ -124,6 +124,7 @@ fn a_failure_names_its_operator_host_and_time() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_job_that_waits_for_slots_says_so_and_keeps_its_last_failure() {
     let mut site = Monitored::start(1);
     let script = "CREATE TABLE g (a INT) WITH ('connector' = 'datagen', 'rows-per-second' = '10');
@@ -162,6 +163,7 @@ fn a_job_that_waits_for_slots_says_so_and_keeps_its_last_failure() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn an_empty_partition_is_named_as_what_stalls_the_watermark() {
     let kafka = SharedKafka::connect().unwrap();
     let site = Monitored::start(4);
@@ -203,6 +205,7 @@ fn an_empty_partition_is_named_as_what_stalls_the_watermark() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_slow_sink_is_the_bottleneck_and_what_a_checkpoint_waits_for() {
     let kafka = SharedKafka::connect().unwrap();
     let site = Monitored::start(1);
@@ -267,6 +270,7 @@ fn a_slow_sink_is_the_bottleneck_and_what_a_checkpoint_waits_for() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn waiting_for_a_service_is_attributed_to_the_lookup_or_sink_that_calls_it() {
     // Connections are accepted by the kernel, and never answered.
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -326,6 +330,7 @@ fn directory_table(site: &Monitored, name: &str, rows: &str) -> String {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_monitored_directory_without_new_files_is_reported_as_stalled() {
     let site = Monitored::start(4);
     let cases = [

@@ -176,28 +176,52 @@ fn the_sample_configuration_serves_every_process_on_one_host() {
     let call = |arguments: &[&str]| said(&mut command(arguments));
     let log = directory.path().join("log");
     let _processes = ["jobmanager", "taskmanager", "taskmanager"]
-        .map(|role| Process::start(&mut command(&[role]), &log).unwrap());
+        .map(|role| Process::start(&mut command(&["cluster", role]), &log).unwrap());
 
     let task_managers = eventually("both task managers register", WAIT, || {
-        let listed = json_lines(&call(&["taskmanager", "list", "--format", "json"]));
+        let listed = json_lines(&call(&[
+            "cluster",
+            "taskmanager",
+            "list",
+            "--format",
+            "json",
+        ]));
         (listed.len() == 2).then_some(listed)
     })
     .unwrap();
     assert_eq!(task_managers[0]["version"], env!("CARGO_PKG_VERSION"));
-    let job_managers = json_lines(&call(&["jobmanager", "list", "--format", "json"]));
+    let job_managers = json_lines(&call(&[
+        "cluster",
+        "jobmanager",
+        "list",
+        "--format",
+        "json",
+    ]));
     assert_eq!(job_managers[0]["version"], env!("CARGO_PKG_VERSION"));
     assert!(job_managers[0]["cluster_version"].as_u64() >= Some(1));
     for port in metrics {
         assert!(is_healthy(port).unwrap(), "{port}");
     }
 
-    call(&["run", "job.sql", "--name", "sample", "--parallelism", "8"]).fine();
+    call(&[
+        "job",
+        "run",
+        "job.sql",
+        "--name",
+        "sample",
+        "--parallelism",
+        "8",
+    ])
+    .fine();
     eventually("the job runs", WAIT, || {
-        call(&["list"]).fine().contains("RUNNING").then_some(())
+        call(&["job", "list"])
+            .fine()
+            .contains("RUNNING")
+            .then_some(())
     })
     .unwrap();
     assert!(
-        call(&["stop", "sample"])
+        call(&["job", "stop", "sample"])
             .fine()
             .contains("weir-data/savepoints/")
     );

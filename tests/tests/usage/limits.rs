@@ -101,6 +101,7 @@ fn sink(columns: &str, path: &Path) -> String {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_value_above_the_limit_fails_only_its_job() {
     let shared = Shared::start();
     let large = "REPEAT(s, 400000)";

@@ -44,6 +44,7 @@ fn watch_frames(terminal: &Terminal, width: usize) -> String {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn the_readme_example_leaves_one_table() {
     let (mut terminal, _home) = run(include_str!("../../../examples/top.sql"));
     assert_eq!(terminal.ends(WAIT), Some(0));
@@ -55,6 +56,7 @@ fn the_readme_example_leaves_one_table() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_tall_and_wide_table_is_redrawn_in_place_across_a_resize() {
     let (mut terminal, _home) = run(
         "CREATE TABLE t (k INT, s STRING) WITH ('connector' = 'datagen', 'rows-per-second' = '500',

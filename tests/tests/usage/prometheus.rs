@@ -58,6 +58,7 @@ fn problems(page: &str) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn the_pages_pass_promtool_and_name_the_job() {
     let site = Monitored::start(1);
     let script = format!(
@@ -202,6 +203,7 @@ fn dashboard_queries_parse_and_name_existing_metrics() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn the_series_of_ended_jobs_and_subtasks_disappear_and_idle_ones_stay() {
     let site = Monitored::start(6);
     let cluster = &site.cluster;
@@ -339,6 +341,7 @@ fn series_follow_a_job_to_another_task_manager_and_leader() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn weir_sql_serves_metrics_and_runs_without_them_if_the_port_is_taken() {
     let directory = tempfile::tempdir().unwrap();
     let address = format!("127.0.0.1:{}", free_port());

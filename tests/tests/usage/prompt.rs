@@ -120,6 +120,7 @@ fn only_the_owner_can_read_the_history() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_streaming_insert_returns_and_its_output_is_committed_on_exit() {
     let home = tempfile::tempdir().unwrap();
     let terminal = start(home.path(), "");
@@ -156,6 +157,7 @@ fn the_failure_of_a_background_job_is_reported() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_bounded_background_job_finishes_before_exit() {
     let home = tempfile::tempdir().unwrap();
     let terminal = start(home.path(), "--set table.dml-sync=false");

@@ -35,6 +35,7 @@ fn a_bounded_query_prints_the_released_table_whatever_its_width() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn rows_come_as_csv_or_vertical_records() {
     let query = r#"SELECT 1 AS id, 'a,"b"' AS text, CAST(NULL AS INT) AS nothing;"#;
     assert_eq!(
@@ -116,6 +117,7 @@ fn file_sink(directory: &Path) -> String {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn limit_finishes_an_insert_and_commits_its_rows() {
     let directory = tempfile::tempdir().unwrap();
     let checkpoints = format!(
@@ -222,6 +224,7 @@ fn rows_stream_to_a_pipe_and_closing_it_ends_the_query_quietly() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn only_the_script_can_turn_dml_sync_off_and_embedded_jobs_still_finish() {
     let directory = tempfile::tempdir().unwrap();
     let script = |name: &str| {

@@ -46,6 +46,7 @@ fn submit(cluster: &Cluster, command: &str, script: &str, flags: &[&str]) -> Sai
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_cluster_with_a_checkpoint_directory_commits_output_by_default() {
     let folder = tempfile::tempdir().unwrap();
     let checkpoints = format!("file://{}/checkpoints", folder.path().display());

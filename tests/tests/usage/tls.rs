@@ -7,6 +7,7 @@ use weir_tests::cluster::{Cluster, ClusterOptions};
 use weir_tests::eventually::eventually;
 use weir_tests::process::{Process, weir};
 use weir_tests::said::{Said, said};
+use weir_tests::tier;
 use weir_tests::tls::{settings, write_certificates};
 
 const WAIT: Duration = Duration::from_secs(60);
@@ -23,7 +24,7 @@ fn list(address: &str, certificates: Option<&Path>) -> Said {
             command.arg("--conf").arg(format!("{key}={value}"));
         }
     }
-    said(command.args(["list", "--jobmanager", address]))
+    said(command.args(["job", "list", "--jobmanager", address]))
 }
 
 #[test]
@@ -48,23 +49,25 @@ fn only_processes_with_certificates_of_the_authority_take_part() {
 
     let address = &cluster.addresses[0];
     list(address, Some(&own)).fine();
-    let plain_cluster = Cluster::start(ClusterOptions {
-        job_managers: 1,
-        ..ClusterOptions::default()
-    });
-    let plain_cluster = plain_cluster.unwrap();
-    let plain_address = &plain_cluster.addresses[0];
-    // A client may retry for 20 s.
-    std::thread::scope(|scope| {
-        scope.spawn(|| list(address, None).refuses(&["if the cluster uses TLS"]));
-        scope.spawn(|| list(address, Some(&strange)).refuses(&["TLS certificates"]));
-        scope.spawn(|| list(plain_address, Some(&own)).refuses(&["the cluster uses TLS"]));
-    });
+    if tier::is_full() {
+        let plain_cluster = Cluster::start(ClusterOptions {
+            job_managers: 1,
+            ..ClusterOptions::default()
+        });
+        let plain_cluster = plain_cluster.unwrap();
+        let plain_address = &plain_cluster.addresses[0];
+        // A client may retry for 20 s.
+        std::thread::scope(|scope| {
+            scope.spawn(|| list(address, None).refuses(&["if the cluster uses TLS"]));
+            scope.spawn(|| list(address, Some(&strange)).refuses(&["TLS certificates"]));
+            scope.spawn(|| list(plain_address, Some(&own)).refuses(&["the cluster uses TLS"]));
+        });
+    }
     // Its own certificate, but the server's authority is not known to it.
     list(address, Some(&folder.path().join("nothing"))).refuses(&["nothing/ca.pem"]);
 
     let mut plain = weir();
-    plain.arg("taskmanager");
+    plain.args(["cluster", "taskmanager"]);
     let data = folder.path().join("data").display().to_string();
     for conf in [
         format!("taskmanager.data_dir={data}"),

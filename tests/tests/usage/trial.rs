@@ -261,6 +261,7 @@ fn a_preview_writes_nothing() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_preview_explains_an_empty_sink_but_not_an_empty_dead_letter_table() {
     for condition in ["id > 0", "id > 1"] {
         let project = Project::new(&[]);
@@ -322,6 +323,7 @@ fn an_application_runs_locally_with_its_properties() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn short_local_jobs_warn_of_row_problems() {
     let project = Project::new(&[]);
     let script = SCRIPT.replace(

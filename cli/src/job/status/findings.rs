@@ -1,5 +1,6 @@
 //! The lines above the tables: the job's state, and whatever fails or holds it up.
 
+use weir_common::units::{format_duration, format_percent};
 use weir_proto::v1;
 use weir_proto::v1::pending_checkpoint::Phase;
 use weir_proto::v1::watermark_hold;
@@ -7,7 +8,6 @@ use weir_proto::v1::watermark_hold;
 use crate::client::jobs::state_name;
 use crate::output::listing::time;
 use crate::output::terminal::printable;
-use crate::output::units::{duration, percent};
 
 /// Subtasks that are named in a list; the others are counted.
 const NAMED_SUBTASKS: usize = 4;
@@ -58,7 +58,7 @@ pub fn lines(answer: &v1::GetJobResponse) -> Vec<String> {
 /// A time and its age.
 fn moment(answer: &v1::GetJobResponse, ms: i64) -> String {
     let age_ms = u64::try_from(answer.now_ms.saturating_sub(ms)).unwrap_or(0);
-    format!("{} ({} ago)", time(ms), duration(age_ms))
+    format!("{} ({} ago)", time(ms), format_duration(age_ms))
 }
 
 fn subtask(id: Option<v1::SubtaskId>) -> String {
@@ -80,7 +80,7 @@ fn last_failure(answer: &v1::GetJobResponse, failure: &v1::JobFailure) -> Vec<St
 
 fn bottleneck(found: &v1::Bottleneck) -> String {
     let cause = weir_application::health::wording::activity(found);
-    let (place, share) = (subtask(found.subtask), percent(found.share));
+    let (place, share) = (subtask(found.subtask), format_percent(found.share));
     format!(
         "bottleneck: {} ({place}) {cause} {share} of the time",
         found.operator
@@ -96,10 +96,13 @@ fn watermark(source: &v1::SourceWatermark) -> Vec<String> {
         .map_or_else(|| "none yet".to_owned(), super::tables::watermark);
     let mut head = format!("watermark of {}: {value}", source.table);
     if source.stalled {
-        head.push_str(&format!(", stalled for {}", duration(hold.stalled_ms)));
+        head.push_str(&format!(
+            ", stalled for {}",
+            format_duration(hold.stalled_ms)
+        ));
     }
     let place = subtask(source.subtask);
-    let silent = duration(hold.split_silent_ms);
+    let silent = format_duration(hold.split_silent_ms);
     let holder = match (hold.cause(), hold.split_watermark_ms) {
         (watermark_hold::Cause::UnreadSplits, _) => format!("the unread splits of {place}"),
         (watermark_hold::Cause::Discovery, _) => format!("{place}, which is listing its splits"),
@@ -128,7 +131,7 @@ fn checkpoints(answer: &v1::GetJobResponse) -> Vec<String> {
             kind(last.savepoint),
             last.checkpoint_id,
             moment(answer, last.completed_ms),
-            duration(last.duration_ms)
+            format_duration(last.duration_ms)
         ));
     }
     // Before it has an ID, there is nothing to tell unless that takes long.
@@ -167,7 +170,7 @@ fn in_progress(pending: &v1::PendingCheckpoint) -> Vec<String> {
         "{} in progress: {}, running for {}, {phase}",
         kind(pending.savepoint),
         pending.checkpoint_id,
-        duration(pending.elapsed_ms)
+        format_duration(pending.elapsed_ms)
     )];
     for wait in &pending.waiting_for {
         let stages = [

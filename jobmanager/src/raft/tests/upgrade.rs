@@ -6,7 +6,7 @@ use raft::prelude::{Entry, HardState};
 use super::*;
 use crate::raft::log_store::Identity;
 use crate::raft::meta::MetaState;
-use crate::raft::meta::version::MAX_CLUSTER_VERSION;
+use crate::raft::meta::version::{MAX_CLUSTER_VERSION, PREVIOUS_CLUSTER_VERSION};
 
 /// The data directory of a single job manager, with these committed entries from index 2 on.
 fn stored(folder: &Path, snapshot: Vec<u8>, entries: &[Vec<u8>]) -> LogStore {
@@ -67,6 +67,35 @@ async fn a_job_manager_stops_at_an_entry_that_it_cannot_apply() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn the_log_of_an_older_release_is_replayed_and_raised_before_its_leader_serves() {
+    for version in 1..PREVIOUS_CLUSTER_VERSION {
+        let folder = tempfile::tempdir().unwrap();
+        let entries = [command::raise_version(version), submission("old")];
+        let entries = entries.map(|entry| entry.encode_to_vec());
+        drop(stored(
+            folder.path(),
+            MetaState::default().encode(),
+            &entries,
+        ));
+        let peers = BTreeMap::from([(1, "127.0.0.1:0".to_owned())]);
+        let member = start_in(folder.path(), 1, &peers[&1], &peers).await;
+        let mut status = member.raft.status();
+        let leads = async { status.wait_for(|status| status.leading).await.is_ok() };
+        assert!(
+            tokio::time::timeout(Duration::from_secs(30), leads)
+                .await
+                .unwrap()
+        );
+        assert_eq!(
+            member.raft.view().read().cluster_version(),
+            MAX_CLUSTER_VERSION
+        );
+        assert_eq!(member.jobs(), 1);
+        member.end().await;
+    }
+}
+
 #[test]
 fn a_snapshot_of_a_newer_release_is_refused() {
     let folder = tempfile::tempdir().unwrap();
@@ -99,7 +128,10 @@ async fn raising_the_version_leaves_a_snapshot_that_older_releases_refuse() {
     };
     let refused = members[&leader].raft.admit(Change::Add(old), 0).await;
     let refused = refused.unwrap_err().to_string();
-    assert!(refused.contains("cluster versions up to 1"), "{refused}");
+    assert!(
+        refused.contains("4 does not support cluster version"),
+        "{refused}"
+    );
 
     for (_, member) in members {
         member.end().await;

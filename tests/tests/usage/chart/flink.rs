@@ -13,6 +13,7 @@ fn containers(values: &[&str]) -> [Value; 2] {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn only_task_managers_use_the_image_with_java() {
     let digest = format!("sha256:{}", "a".repeat(64));
     let cases = [
@@ -43,6 +44,7 @@ fn only_task_managers_use_the_image_with_java() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn java_options_are_quoted() {
     let [_, task_manager] = containers(&[
         "--set-json",

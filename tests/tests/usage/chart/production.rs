@@ -45,6 +45,7 @@ fn collect_secret_keys(value: &Value, keys: &mut BTreeSet<(String, String)>) {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn the_guide_installs_a_secure_cluster_with_the_secrets_that_it_creates() {
     let blocks = Page::read("docs/guides/production-on-kubernetes.md").blocks;
     let dir = tempfile::tempdir().unwrap();
@@ -85,6 +86,7 @@ fn the_guide_installs_a_secure_cluster_with_the_secrets_that_it_creates() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn only_their_own_settings_replace_task_managers() {
     let pod = |change: &str| {
         let exposed = "gateway.expose=true,auth.permissive=false";
@@ -111,6 +113,7 @@ fn only_their_own_settings_replace_task_managers() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn empty_lists_of_peers_admit_nobody() {
     let objects = objects(&[PRODUCTION[0], PRODUCTION[1], "--set", "gateway.expose=true"]);
     let ingress = |name: &str| object(&objects, "NetworkPolicy", name)["spec"]["ingress"].clone();
@@ -122,6 +125,7 @@ fn empty_lists_of_peers_admit_nobody() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn the_budget_of_provisioned_pods_lets_a_drain_proceed() {
     let key = (
         "PodDisruptionBudget".to_owned(),
@@ -138,6 +142,7 @@ fn the_budget_of_provisioned_pods_lets_a_drain_proceed() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn job_managers_are_spread_over_zones() {
     for values in [&[][..], &PRODUCTION] {
         let objects = objects(values);

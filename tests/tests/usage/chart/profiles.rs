@@ -6,6 +6,7 @@ use weir_common::config::Config;
 use super::{FULL, PROFILES, helm, object, objects, text};
 
 #[test]
+#[ignore = "long: make test-full"]
 fn each_role_gets_its_part_of_the_configuration() {
     let (objects, dir) = (objects(&PROFILES), tempfile::tempdir().unwrap());
     let read = |name: &str| -> Value {
@@ -69,6 +70,7 @@ fn a_profile_inherits_no_credential() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_change_replaces_only_the_pods_of_its_profile() {
     let before = objects(&PROFILES);
     let base = "streams-provisioned";
@@ -117,6 +119,7 @@ fn selects(selector: &Value, labels: &Value) -> bool {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn selectors_keep_the_profiles_apart() {
     let objects = objects(&PROFILES);
     let specs = |kind: &str| {
@@ -157,6 +160,7 @@ fn selectors_keep_the_profiles_apart() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn unsafe_and_incomplete_profiles_are_refused() {
     let cases = "profiles.Shop.replicas=1 | Shop
         profiles.shop.slots=1 | slots

@@ -62,6 +62,7 @@ fn nothing_optional_is_rendered_by_default() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn the_values_reach_the_configuration() {
     let dir = tempfile::tempdir().unwrap();
     let load = |name| Config::load(Some(&configuration(dir.path(), &FULL, name)), &[]).unwrap();
@@ -97,6 +98,7 @@ fn the_values_reach_the_configuration() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn the_gateway_is_exposed_only_with_authentication() {
     let exposed = [&FULL[..], &["--set", "gateway.expose=true"]].concat();
     let open = ["--set", "gateway.expose=true,auth.allowAnonymous=true"];
@@ -125,6 +127,7 @@ fn the_gateway_is_exposed_only_with_authentication() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn each_pod_mounts_only_its_own_tokens() {
     let objects = objects(&FULL);
     for (kind, name, expected) in [
@@ -151,6 +154,7 @@ fn each_pod_mounts_only_its_own_tokens() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn provisioned_pods_use_their_dns_name_where_a_certificate_must_match_it() {
     let objects = objects(&["--set", "provisioner.enabled=true,tls.existingSecret=tls"]);
     let pod = &object(&objects, "PodTemplate", "weir-provisioned")["template"]["spec"];
@@ -168,6 +172,7 @@ fn provisioned_pods_use_their_dns_name_where_a_certificate_must_match_it() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn contradictory_values_are_rejected() {
     for (values, expected) in [
         ("operator.enabled=true", "applications.storage"),

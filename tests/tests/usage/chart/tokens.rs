@@ -63,6 +63,7 @@ fn by_default_every_pod_gets_its_generated_tokens() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn naming_the_generated_secret_only_leaves_it_out() {
     let mut generated = objects(&[]);
     generated.remove(&("Secret".to_owned(), SECRET.to_owned()));
@@ -71,6 +72,7 @@ fn naming_the_generated_secret_only_leaves_it_out() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn own_credentials_or_the_opt_out_replace_the_generated_tokens() {
     for (value, open_pods) in [
         ("auth.existingSecret=own", 0),
