@@ -52,6 +52,7 @@ fn lists_saves_stops_and_cancels(line: &str) {
     let stopped = flink(&gateway, line, &["stop", &job]);
     wait_for_state(&gateway, &job, "FINISHED");
     let resumed = gateway.weir(&[
+        "job",
         "run",
         "job.sql",
         "--from-savepoint",
