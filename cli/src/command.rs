@@ -3,6 +3,8 @@
 pub mod completions;
 mod help;
 #[cfg(test)]
+mod manual;
+#[cfg(test)]
 mod names;
 
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};

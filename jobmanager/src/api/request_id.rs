@@ -55,8 +55,14 @@ pub fn check_length(request_id: &str) -> Result<(), tonic::Status> {
 pub fn digest(request: &v1::SubmitJobRequest) -> Vec<u8> {
     let mut request = request.clone();
     if let Some(v1::submit_job_request::Program::Graph(graph)) = &mut request.program {
-        // A leader of an earlier release drops them.
-        weir_job::properties::remove(graph);
+        // The stored digests of earlier releases do not cover them.
+        for operator in graph
+            .vertices
+            .iter_mut()
+            .flat_map(|vertex| &mut vertex.chain)
+        {
+            operator.properties = None;
+        }
         if let Some(hosted) = &mut graph.hosted {
             (hosted.plan, hosted.files) = (None, Vec::new());
         }

@@ -168,7 +168,10 @@ impl MetaState {
             jobs: snapshot
                 .jobs
                 .into_iter()
-                .map(|job| (job.job_id.clone(), Arc::new(job)))
+                .map(|mut job| {
+                    job.graph.iter_mut().for_each(weir_upgrade::graph);
+                    (job.job_id.clone(), Arc::new(job))
+                })
                 .collect(),
         })
     }

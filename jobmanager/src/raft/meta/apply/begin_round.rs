@@ -27,6 +27,7 @@ pub(super) fn apply(
         is_atomic: replay.is_atomic,
     });
     job.graph.clone_from(&command.graph);
+    job.graph.iter_mut().for_each(weir_upgrade::graph);
     job.set_state(v1::JobState::Restarting);
     Ok(Outcome::Done)
 }

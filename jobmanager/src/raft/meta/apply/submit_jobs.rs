@@ -38,7 +38,8 @@ pub(super) fn apply(
 }
 
 pub(super) fn record_of(state: &MetaState, new: &v1::NewJob, now_ms: i64) -> v1::JobRecord {
-    let graph = new.graph.clone().unwrap_or_default();
+    let mut graph = new.graph.clone().unwrap_or_default();
+    weir_upgrade::graph(&mut graph);
     let restored_from = match state.cluster_version() >= CLUSTER_VERSION_2 {
         true => new.from_savepoint.clone(),
         false => String::new(),
