@@ -7,7 +7,7 @@ mod tests;
 use std::collections::BTreeMap;
 
 use metrics::Counter;
-use null_columns::{NullColumns, similar_key};
+use null_columns::{NullColumn, NullColumns, is_written_as_null, similar_key};
 use parking_lot::Mutex;
 use weir_common::metric_names::NULLED_FIELDS;
 use weir_connectors_support::portions::Letters;
@@ -70,7 +70,14 @@ impl DecodeProblems {
         }
         let rows = &decoded.columns;
         let mut null_columns = self.null_columns.lock();
-        for column in null_columns.take_matched(rows, |column| nulled.contains_key(column)) {
+        let first = (rows.num_rows() > 0)
+            .then(|| bytes(decoded.record_of(0)))
+            .flatten();
+        let is_present = |column: &NullColumn| {
+            nulled.contains_key(column.path.as_str())
+                || first.is_some_and(|record| is_written_as_null(record, column))
+        };
+        for column in null_columns.take_matched(rows, is_present) {
             self.always_null.withdraw(&column);
         }
         for column in null_columns.remaining() {

@@ -163,6 +163,8 @@ pub(crate) struct RawEncoder {
     options: RawOptions,
     /// What the destination puts after each record. May be empty.
     delimiter: Vec<u8>,
+    /// Whether the destination tells NULL from an empty record.
+    pub(crate) accepts_null: bool,
 }
 
 impl RawEncoder {
@@ -171,6 +173,7 @@ impl RawEncoder {
             column: only_column(schema)?.name().clone(),
             options: options.clone(),
             delimiter: delimiter.to_vec(),
+            accepts_null: false,
         })
     }
 
@@ -216,7 +219,14 @@ impl Encoder for RawEncoder {
         for row in 0..batch.num_rows() {
             let (start, bytes) = (out.bytes.len(), &mut out.bytes);
             match &column.cells {
-                _ if column.is_null(row) => {}
+                _ if column.is_null(row) && self.accepts_null => {}
+                _ if column.is_null(row) => {
+                    return Err(Error::Data(format!(
+                        "format 'raw': column '{}' is NULL, which would be read as an empty value; \
+                         filter such rows out, or use COALESCE",
+                        self.column
+                    )));
+                }
                 Cells::Text(values) => self.text(bytes, values.value(row))?,
                 Cells::Binary(values) => bytes.extend_from_slice(values.value(row)),
                 Cells::Exact(Exact::Boolean(values)) => bytes.push(u8::from(values.value(row))),
@@ -273,6 +283,15 @@ mod tests {
             decoder.decode(&["\u{fffd}".as_bytes()]).unwrap().columns,
             rows("\u{fffd}")
         );
+    }
+
+    #[test]
+    fn null_is_not_written_as_an_empty_value() {
+        let null = Arc::new(StringArray::new_null(1));
+        let rows = RecordBatch::try_from_iter([("s", null as _)]).unwrap();
+        let mut encoder = RawEncoder::new(&rows.schema(), &with_charset("UTF-8"), b"").unwrap();
+        let written = encoder.encode(&Batch::inserts(rows), &mut EncodedRecords::default());
+        assert!(matches!(written, Err(Error::Data(message)) if message.contains("'s' is NULL")));
     }
 
     #[test]

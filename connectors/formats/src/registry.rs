@@ -301,6 +301,19 @@ impl Format {
         self.delimited_encoder(schema, b"")
     }
 
+    /// For a destination that writes no record at all for NULL in the format `raw`.
+    ///
+    /// # Errors
+    /// As [`Self::encoder`].
+    pub fn tombstone_encoder(&self, schema: &SchemaRef) -> Result<Box<dyn Encoder>> {
+        let Kind::Raw(options) = &self.kind else {
+            return self.encoder(schema);
+        };
+        let mut encoder = RawEncoder::new(schema, options, b"")?;
+        encoder.accepts_null = true;
+        Ok(Box::new(encoder))
+    }
+
     /// For a destination that joins the records with `delimiter`. A row fails if its record could not be told from two.
     ///
     /// # Errors

@@ -55,7 +55,7 @@ pub struct Records {
 impl PartEncoder {
     fn new(format: &Format, part: Part) -> Result<Self> {
         Ok(Self {
-            encoder: format.encoder(&part.schema)?,
+            encoder: format.tombstone_encoder(&part.schema)?,
             // What the fields say of NULLs is of no interest to an encoder.
             part: Part {
                 schema: nullable(&part.schema),

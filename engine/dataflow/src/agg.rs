@@ -75,6 +75,9 @@ pub const PYTHON: &str = "$PYTHON";
 /// The function of a `MatchValue` that is the event time at which its match is emitted.
 pub const MATCH_ROWTIME: &str = "MATCH_ROWTIME";
 
+/// The event time of a row whose timestamp is NULL, in a pattern of a batch job. It is far before the year 0.
+pub const NULL_TIME_MS: i64 = -1_000_000_000_000_000;
+
 /// What one accumulator computes. All of them pass over NULLs, if they do not say otherwise.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum PrimitiveKind {

@@ -24,6 +24,7 @@ use self::future_rows::FutureRows;
 use self::quiet::QuietClock;
 use self::stored_watermark::StoredWatermark;
 use crate::calc::{SourceFinish, SourceSteps};
+use crate::declared_precision::DeclaredPrecision;
 use crate::failed_rows::FailedRows;
 use crate::key_changes::KeyChanges;
 use crate::python::SourceCalls;
@@ -46,6 +47,7 @@ pub struct SourceOperator {
     spec: v1::Source,
     reader: Box<dyn SourceReader>,
     python: SourceCalls,
+    precision: DeclaredPrecision,
     key_changes: KeyChanges,
     projector: Option<Projector>,
     finish: SourceFinish,
@@ -110,6 +112,7 @@ impl SourceOperator {
             spec,
             reader,
             python: SourceCalls::default(),
+            precision: DeclaredPrecision::default(),
             key_changes: KeyChanges::default(),
             projector: None,
             finish: SourceFinish::default(),
@@ -152,6 +155,8 @@ impl SourceOperator {
         let read = decode_schema(self.spec.projection_input())?;
         let steps = SourceSteps::new(&self.spec, &read, context)?;
         self.failed = FailedRows::new(&context.info);
+        self.precision =
+            DeclaredPrecision::new(&self.spec, &decode_schema(&self.spec.read_schema)?);
         self.key_changes = KeyChanges::new(&self.spec, &read)?;
         self.projector = steps.projector;
         self.watermark_expr = steps.watermark;
@@ -207,7 +212,8 @@ impl SourceOperator {
             SourceEvent::Batch { split, batch } => {
                 self.read.rows += batch.num_rows() as u64;
                 self.read.bytes += batch.memory_bytes() as u64;
-                let batch = self.key_changes.split(batch)?;
+                let rows = self.precision.apply(batch.data().clone())?;
+                let batch = self.key_changes.split(batch.with_data(rows)?)?;
                 if let Some((split, batch)) = self.python.submit(split, batch)? {
                     self.emit(split, &batch, out, now_ms)?;
                 }

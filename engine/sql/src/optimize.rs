@@ -3,6 +3,7 @@
 //! DataFusion's optimizer is not used: its rules reshape aggregates and joins in ways that have other state and other changelogs.
 
 mod batch;
+mod cut_keys;
 pub(crate) mod determinism;
 mod empty_input;
 mod guard;
@@ -46,7 +47,7 @@ fn apply_rules(rel: &RelRef) -> Result<RelRef> {
     let flat = nested::flatten(&pruned)?;
     let exact = prune::exactly(&flat, &all);
     let sessions = session_rows::collect(&exact)?;
-    let shared = walk::bottom_up(&sessions, share_searches);
+    let shared = walk::bottom_up(&cut_keys::check(&sessions), share_searches);
     Ok(walk::bottom_up(&shared, guard::protect_projections))
 }
 

@@ -7,4 +7,3 @@ mod nexmark_cluster;
 mod nexmark_embedded;
 mod nexmark_rescaled;
 mod nexmark_restored;
-mod properties;

@@ -75,8 +75,11 @@ impl CsvEncoder {
         } else {
             is_number && !(self.divides_numbers && self.is_divided(text))
         };
+        let resembles_null = self.options.null_literal.is_none() && !column.is_null(row);
         match self.options.quote {
-            Some(quote) if self.hides_empty_field && text.is_empty() => out.extend([quote, quote]),
+            Some(quote) if text.is_empty() && (resembles_null || self.hides_empty_field) => {
+                out.extend([quote, quote])
+            }
             _ if is_plain => out.extend_from_slice(text),
             Some(quote) if self.needs_quotes(text) => self.write_quoted(out, text, quote),
             Some(_) => out.extend_from_slice(text),

@@ -286,6 +286,19 @@ fn a_null_string_in_a_collection_needs_a_literal() {
 }
 
 #[test]
+fn an_empty_string_is_written_unlike_null() {
+    let table = schema(&[("a", DataType::Utf8), ("b", DataType::Utf8)]);
+    let mut json = JsonDecoder::new(Arc::clone(&table), &JsonOptions::default()).unwrap();
+    let rows = Batch::inserts(json.decode(&[br#"{"a": ""}"#]).unwrap().columns);
+    for (options, line) in [(&[][..], "\"\","), (&[("csv.null-literal", "N")], ",N")] {
+        let mut out = EncodedRecords::default();
+        let mut encoder = format(options).encoder(&table).unwrap();
+        encoder.encode(&rows, &mut out).unwrap();
+        assert_eq!(out.bytes, line.as_bytes());
+    }
+}
+
+#[test]
 fn a_row_is_not_written_as_a_line_that_readers_skip() {
     let table = schema(&[("n", DataType::Int32)]);
     let (rows, mut out) = (

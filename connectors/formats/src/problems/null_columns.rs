@@ -50,11 +50,11 @@ impl NullColumn {
 pub(super) struct NullColumns(Option<Vec<NullColumn>>);
 
 impl NullColumns {
-    /// Removes the columns that have a value in `rows` or an invalid one, and returns their paths.
+    /// Removes the columns that have a value in `rows`, or that are present without one, and returns their paths.
     pub fn take_matched(
         &mut self,
         rows: &RecordBatch,
-        is_invalid: impl Fn(&str) -> bool,
+        is_present: impl Fn(&NullColumn) -> bool,
     ) -> Vec<String> {
         let all = || NullColumn::default().children(rows.schema_ref().fields());
         let mut unchecked = self.0.take().unwrap_or_else(all);
@@ -75,7 +75,7 @@ impl NullColumns {
                 }
                 _ => {}
             }
-            if values.is_some() || is_invalid(&column.path) {
+            if values.is_some() || is_present(&column) {
                 matched.push(column.path);
             } else {
                 remaining.push(column);
@@ -88,6 +88,17 @@ impl NullColumns {
     pub fn remaining(&self) -> impl Iterator<Item = &NullColumn> {
         self.0.iter().flatten().filter(|column| !column.is_element)
     }
+}
+
+/// Whether a JSON record has a key of the column's name with the value `null`.
+pub(super) fn is_written_as_null(record: &[u8], column: &NullColumn) -> bool {
+    let text = String::from_utf8_lossy(&record[..record.len().min(SEARCHED_BYTES)]);
+    let key = format!("\"{}\"", column.name);
+    let mut values = text
+        .split(&key)
+        .skip(1)
+        .filter_map(|rest| rest.trim_start().strip_prefix(':'));
+    values.any(|value| value.trim_start().starts_with("null"))
 }
 
 /// An unused JSON key that differs from the column's name only in case and punctuation.

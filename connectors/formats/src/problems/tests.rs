@@ -81,6 +81,12 @@ fn a_column_is_reported_until_it_has_a_value() {
 }
 
 #[test]
+fn an_explicit_null_is_no_problem() {
+    let record = r#"{"order_id": null,"price":{"net":null}}"#;
+    assert!(problems("json", &[record, "{}"]).is_empty());
+}
+
+#[test]
 fn an_empty_csv_field_is_not_invalid_but_a_missing_one_is() {
     let found = problems("csv", &["1,2", ",2", "1"]);
     assert_eq!(counts(&found), [(ProblemKind::Nulled, "price", 1)]);

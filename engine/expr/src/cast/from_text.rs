@@ -71,7 +71,7 @@ fn date(text: &str) -> Option<i64> {
         matches!(word, "AM" | "PM" | "am" | "pm") || Zone::parse_abbreviated(word).is_some()
     };
     let is_timestamp =
-        day.matches('-').count() == 2 && suffix.split_whitespace().all(is_part_of_time);
+        day.matches('-').count() >= 2 && suffix.split_whitespace().all(is_part_of_time);
     calendar::parse_date(day).filter(|_| is_timestamp)
 }
 

@@ -2,7 +2,7 @@
 
 use weir_dataflow::types::{LogicalField, LogicalType};
 
-use super::{Excess, is_bytes};
+use super::{Excess, decoded, is_bytes};
 use crate::coerce::types::{as_decimal, is_exact, is_integer, is_numeric, is_temporal, is_text};
 
 use LogicalType as T;
@@ -65,7 +65,10 @@ pub(crate) fn alters_comparison(from: &LogicalType, to: &LogicalType) -> bool {
         )
         | (T::Time(own), T::Time(digits)) => own > digits,
         (T::Timestamp(_) | T::TimestampLtz(_), T::Date) => true,
-        _ => false,
+        _ => {
+            let mut parts = parts(from, to).into_iter();
+            parts.any(|(from, to)| alters_comparison(&from.logical_type, &to.logical_type))
+        }
     }
 }
 
@@ -74,7 +77,7 @@ pub(super) fn can_fail(from: &LogicalType, to: &LogicalType, excess: Excess) -> 
     match (from, to) {
         _ if from == to || *from == T::Null => false,
         _ if excess.compares() && is_numeric(from) => false,
-        _ if is_text(to) => is_bytes(from),
+        _ if is_text(to) => decoded(from) != *from,
         _ if is_text(from) => !is_bytes(to),
         (_, T::Timestamp(7..) | T::TimestampLtz(7..)) => is_temporal(from),
         (T::Double, T::Float) => true,
@@ -126,6 +129,8 @@ mod tests {
             ("STRING", "BOOLEAN", true),
             ("STRING", "VARCHAR(3)", false),
             ("BYTES", "STRING", true),
+            ("ARRAY<BYTES>", "STRING", true),
+            ("ARRAY<INT>", "STRING", false),
             ("TIMESTAMP(3)", "DATE", false),
             ("DATE", "TIMESTAMP(9)", true),
             ("ARRAY<INT>", "ARRAY<BIGINT>", false),

@@ -18,7 +18,9 @@ use weir_common::convert::{self, Rounding};
 use weir_common::settings::INTEGER_OVERFLOW;
 use weir_dataflow::types::LogicalType;
 
-use crate::coerce::types::{BYTES, STRING, is_integer, is_numeric, is_temporal, is_text};
+use crate::coerce::types::{
+    BYTES, STRING, is_integer, is_numeric, is_temporal, is_text, with_scalars,
+};
 use crate::error::shortened;
 use crate::type_text;
 use crate::value::zone::Zone;
@@ -124,7 +126,7 @@ pub fn cast_array(
     Ok(casting.cast(array, from, to)?)
 }
 
-/// Values as texts, as a session in that time zone shows them.
+/// Values as texts, as a session in that time zone shows them. Nested bytes that are not UTF-8 are shown in hexadecimal.
 ///
 /// # Errors
 /// If the array is not of the type.
@@ -133,6 +135,9 @@ pub fn texts_in_zone(array: &ArrayRef, from: &LogicalType, zone: Zone) -> crate:
         zone,
         ..Casting::EXPLICIT
     };
+    if array.data_type().is_nested() {
+        return Ok(text::written(array, from, casting)?);
+    }
     Ok(casting.cast(array, from, &LogicalType::VarChar(u32::MAX))?)
 }
 
@@ -174,6 +179,17 @@ pub fn is_castable(from: &LogicalType, to: &LogicalType) -> bool {
 
 fn is_bytes(logical_type: &LogicalType) -> bool {
     matches!(logical_type, T::Binary(_) | T::VarBinary(_))
+}
+
+/// The type with strings in place of all its bytes.
+fn decoded(of: &LogicalType) -> LogicalType {
+    with_scalars(of, |scalar| {
+        if is_bytes(scalar) {
+            STRING
+        } else {
+            scalar.clone()
+        }
+    })
 }
 
 /// Whether DataFusion's own cast (Arrow's kernel) gives Flink's result: numbers that only get wider.

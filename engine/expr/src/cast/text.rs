@@ -13,7 +13,7 @@ use weir_dataflow::types::{LogicalField, LogicalType};
 use weir_dataflow::variant;
 
 use super::temporal::points;
-use super::{Casting, Excess, is_bytes};
+use super::{Casting, Excess, decoded, is_bytes};
 use crate::size;
 use crate::value::calendar::{self, MILLIS_PER_DAY};
 use crate::value::{chars, decimal, floating};
@@ -36,7 +36,10 @@ pub(super) fn cast(
         (T::Char(_) | T::VarChar(_), _) => Arc::clone(array),
         // Invalid UTF-8 becomes NULL, which the caller notices.
         _ if is_bytes(from) => arrow::compute::cast(array, &DataType::Utf8)?,
-        _ => written(array, from, casting)?,
+        _ => {
+            let readable = decoded(from);
+            written(&casting.cast(array, from, &readable)?, &readable, casting)?
+        }
     };
     let cuts = casting.excess == Excess::Cut;
     Ok(match to {
@@ -51,7 +54,7 @@ pub(super) fn cast(
     })
 }
 
-fn written(array: &ArrayRef, from: &LogicalType, casting: Casting) -> Result<ArrayRef> {
+pub(super) fn written(array: &ArrayRef, from: &LogicalType, casting: Casting) -> Result<ArrayRef> {
     let write = writer(array.as_ref(), from, casting)?;
     let mut builder = StringBuilder::with_capacity(array.len(), array.len() * 16);
     for row in 0..array.len() {
@@ -130,7 +133,10 @@ fn writer<'a>(array: &'a dyn Array, from: &LogicalType, casting: Casting) -> Res
         T::Binary(_) | T::VarBinary(_) => {
             let array = array.as_binary::<i32>();
             Box::new(move |row, out| {
-                let _ = out.write_str(&String::from_utf8_lossy(array.value(row)));
+                let _ = match std::str::from_utf8(array.value(row)) {
+                    Ok(text) => out.write_str(text),
+                    Err(_) => write!(out, "x'{}'", hex::encode(array.value(row))),
+                };
             })
         }
         T::Date | T::Time(_) | T::Timestamp(_) | T::TimestampLtz(_) => {

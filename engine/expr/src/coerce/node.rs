@@ -356,7 +356,7 @@ impl Coercer {
         let common = in_type(&value_type, &types)?;
         // A FLOAT is looked up among FLOATs, although the comparison is written as one of DOUBLEs.
         let narrows = value_type == LogicalType::Float && common == LogicalType::Double;
-        let exceeds = |own: &LogicalType| is_exact(own) && alters_comparison(own, &common);
+        let exceeds = |own: &LogicalType| !is_text(own) && alters_comparison(own, &common);
         // Two numbers that exceed the common type would be taken for equal.
         let pairs = (exceeds(&value_type) && types.iter().any(exceeds))
             .then(|| self.any_equal(&list, schema))

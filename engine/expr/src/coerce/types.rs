@@ -75,23 +75,41 @@ pub fn as_decimal(logical_type: &LogicalType) -> Option<(u8, i8)> {
 /// The type that all of `types` can be brought to, for CASE, COALESCE, UNION, IN and the like. Bare NULLs have no say.
 /// `None` if there is none.
 pub fn common_type(types: &[LogicalType]) -> Option<LogicalType> {
+    common_by(types, common_number)
+}
+
+/// Gives the type for two numeric types.
+type NumberRule = fn(&LogicalType, &LogicalType) -> LogicalType;
+
+fn common_by(types: &[LogicalType], numbers: NumberRule) -> Option<LogicalType> {
     let mut result: Option<LogicalType> = None;
     for logical_type in types.iter().filter(|t| **t != T::Null) {
         result = Some(match result {
             None => logical_type.clone(),
-            Some(so_far) => common_of_two(&so_far, logical_type)?,
+            Some(so_far) => common_of_two(&so_far, logical_type, numbers)?,
         });
     }
     Some(result.unwrap_or(T::Null))
 }
 
-fn common_of_two(left: &LogicalType, right: &LogicalType) -> Option<LogicalType> {
+fn common_of_two(
+    left: &LogicalType,
+    right: &LogicalType,
+    numbers: NumberRule,
+) -> Option<LogicalType> {
     if left == right {
         return Some(left.clone());
     }
     if is_numeric(left) && is_numeric(right) {
-        return Some(common_number(left, right));
+        return Some(numbers(left, right));
     }
+    let common_field = |left: &LogicalField, right: &LogicalField| {
+        let pair = [left.logical_type.clone(), right.logical_type.clone()];
+        Some(LogicalField {
+            logical_type: common_by(&pair, numbers)?,
+            nullable: left.nullable || right.nullable,
+        })
+    };
     Some(match (left, right) {
         (T::Char(a), T::Char(b)) | (T::VarChar(a) | T::Char(a), T::VarChar(b) | T::Char(b)) => {
             T::VarChar(*a.max(b))
@@ -120,12 +138,24 @@ fn common_of_two(left: &LogicalType, right: &LogicalType) -> Option<LogicalType>
     })
 }
 
-fn common_field(left: &LogicalField, right: &LogicalField) -> Option<LogicalField> {
-    let pair = [left.logical_type.clone(), right.logical_type.clone()];
-    Some(LogicalField {
-        logical_type: common_type(&pair)?,
-        nullable: left.nullable || right.nullable,
-    })
+/// The type with each scalar type in it replaced, also inside collections and rows.
+pub fn with_scalars(of: &LogicalType, replace: fn(&LogicalType) -> LogicalType) -> LogicalType {
+    let field = |field: &LogicalField| LogicalField {
+        logical_type: with_scalars(&field.logical_type, replace),
+        nullable: field.nullable,
+    };
+    match of {
+        T::Array(element) => T::Array(field(element).into()),
+        T::Multiset(element) => T::Multiset(field(element).into()),
+        T::Map(key, value) => T::Map(field(key).into(), field(value).into()),
+        T::Row(fields) => T::Row(
+            fields
+                .iter()
+                .map(|(name, own)| (name.clone(), field(own)))
+                .collect(),
+        ),
+        scalar => replace(scalar),
+    }
 }
 
 /// Both are numeric.
@@ -292,11 +322,8 @@ pub fn comparison_type(left: &LogicalType, right: &LogicalType) -> Option<Logica
     if (*left == T::Date) != (*right == T::Date) && is_temporal(left) && is_temporal(right) {
         return None;
     }
-    let pair = [left.clone(), right.clone()];
-    match common_type(&pair) {
-        Some(T::Decimal(_, scale)) => return Some(compared_decimal(scale, left, right)),
-        Some(common) => return Some(common),
-        None => {}
+    if let Some(common) = common_by(&[left.clone(), right.clone()], compared_number) {
+        return Some(common);
     }
     let readable = |t: &LogicalType| is_temporal(t) || *t == T::Boolean;
     match (left, right) {
@@ -317,7 +344,11 @@ pub fn order_type(left: &LogicalType, right: &LogicalType) -> Option<LogicalType
 
 /// Flink compares DECIMALs digit by digit. Where 38 digits are not enough for both, the whole part gives way: a rounded fraction would make
 /// `SUM(x) > 100.5` another question. Only one operand can then exceed the type, and its sign decides.
-fn compared_decimal(common_scale: i8, left: &LogicalType, right: &LogicalType) -> LogicalType {
+fn compared_number(left: &LogicalType, right: &LogicalType) -> LogicalType {
+    let common_scale = match common_number(left, right) {
+        T::Decimal(_, scale) => scale,
+        other => return other,
+    };
     let scale = |t: &LogicalType| as_decimal(t).map_or(common_scale, |(_, scale)| scale);
     let whole = |t: &LogicalType| {
         as_decimal(t).map_or(0, |(precision, s)| i32::from(precision) - i32::from(s))

@@ -2,13 +2,13 @@
 //! does not know of a type.
 
 use arrow::array::ArrayRef;
-use datafusion_common::{Result, internal_datafusion_err, plan_err};
+use datafusion_common::{Result, exec_err, internal_datafusion_err, plan_err};
 use weir_dataflow::types::LogicalType;
 
 use super::call::Call;
 use super::function::Function;
 use super::params::{Argument, Param, Returns};
-use crate::cast::{Casting, SIZED};
+use crate::cast::{Casting, Excess, SIZED};
 use crate::type_text;
 use crate::value::zone::Zone;
 
@@ -31,11 +31,9 @@ pub(super) fn functions() -> Vec<Function> {
         named!("__floor_cast"),
         named!("__ceiling_cast"),
         named!("__equal_cast"),
-        Function::new(SIZED, PARAMS, Returns::Argument(0), |call| {
-            cast(call, SIZED)
-        })
-        .optional(1)
-        .strict(),
+        Function::new(SIZED, PARAMS, Returns::Argument(0), sized)
+            .optional(1)
+            .strict(),
     ]
 }
 
@@ -46,18 +44,40 @@ pub(super) fn target(arguments: &[Argument]) -> Result<LogicalType> {
     }
 }
 
-fn cast(call: &Call, function: &str) -> Result<ArrayRef> {
-    let parse = |index: usize| {
-        let text = call.literal(index)?;
-        type_text::parse(text).ok_or_else(|| internal_datafusion_err!("unknown type '{text}'"))
+fn named_type(call: &Call, index: usize) -> Result<LogicalType> {
+    let text = call.literal(index)?;
+    type_text::parse(text).ok_or_else(|| internal_datafusion_err!("unknown type '{text}'"))
+}
+
+fn casting(function: &str) -> Result<Casting> {
+    Casting::of(function).ok_or_else(|| internal_datafusion_err!("{function} is not a cast"))
+}
+
+/// `__sized(value, type, type[, key])`. With the name of a key, it fails instead of cutting.
+fn sized(call: &Call) -> Result<ArrayRef> {
+    let (values, own, cutting) = (call.array(0)?, named_type(call, 2)?, casting(SIZED)?);
+    let cut = cutting.cast(&values, &own, &own)?;
+    let keeping = Casting {
+        excess: Excess::Keep,
+        ..cutting
     };
-    let (from, to) = (parse(1)?, parse(2)?);
+    if call.len() > 3 && *cut != *keeping.cast(&values, &own, &own)? {
+        return exec_err!(
+            "a value of the key '{}' is longer than its column declares, and cutting it to {own} \
+             could give two rows one key; declare that column without a length",
+            call.literal(3)?
+        );
+    }
+    Ok(cut)
+}
+
+fn cast(call: &Call, function: &str) -> Result<ArrayRef> {
+    let (from, to) = (named_type(call, 1)?, named_type(call, 2)?);
     let zone = match call.len() {
         4.. => zone(call.literal(3)?)?,
         _ => Zone::Utc,
     };
-    let casting = Casting::of(function)
-        .ok_or_else(|| internal_datafusion_err!("{function} is not a cast"))?;
+    let casting = casting(function)?;
     Casting { zone, ..casting }.cast(&call.array(0)?, &from, &to)
 }
 

@@ -168,7 +168,7 @@ impl Point {
 /// Reads "2024-2-29"; a valid day of the calendar only.
 pub(crate) fn parse_date(text: &str) -> Option<i64> {
     let mut reader = Digits::new(text);
-    let year = reader.number(1, 4)?;
+    let year = reader.year(1)?;
     // What is missing behind the year is 1.
     let (mut month, mut day) = (1, 1);
     if reader.take(b'-') {
@@ -189,7 +189,7 @@ pub(crate) fn parse_time(text: &str) -> Option<i64> {
 /// Reads a date, or a date, a blank and a time, each with all its parts: "2024-2-9 1:02:03.4". 24:00:00 is the start of the next day.
 pub(crate) fn parse_timestamp(text: &str) -> Option<Point> {
     let mut reader = Digits::new(text);
-    let year = reader.number(4, 4)?;
+    let year = reader.year(4)?;
     let (month, day) = (reader.field(b'-')? as u32, reader.field(b'-')? as u32);
     let nanos = if reader.take(b' ') {
         reader.time(true)?
@@ -232,6 +232,19 @@ impl<'a> Digits<'a> {
             (self.rest, length) = (rest, length + 1);
         }
         (length >= least).then_some(value)
+    }
+
+    /// Up to four digits, or a year of a whole date as [`write_date`] spells it outside that range.
+    #[inline]
+    fn year(&mut self, least: usize) -> Option<i64> {
+        let (sign, least) = match self.rest {
+            [b'+', ..] => (1, 5),
+            [b'-', ..] => (-1, 4),
+            _ => return self.number(least, 4),
+        };
+        self.rest = &self.rest[1..];
+        let year = sign * self.number(least, 5)?;
+        (self.rest.len() >= "-01-01".len()).then_some(year)
     }
 
     /// A separator and one or two digits.

@@ -178,7 +178,7 @@ fn sessions(spec: &v1::WindowAggregate, input: &SchemaRef) -> Result<Groups> {
     Ok(Groups {
         key: Columns::new(input, &spec.key_columns)?,
         aggregates: Aggregates {
-            // A session does not shrink when rows of it are taken back, as in Flink.
+            // A retraction does not shrink what is stored as one session.
             lasting: Some(time),
             ..Aggregates::new(&calls, &timed, spec.input_retracts)?
         },

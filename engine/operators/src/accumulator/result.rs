@@ -137,11 +137,20 @@ impl Numbers<'_> {
         from_floats(results, some_nulls(is_present), self.output)
     }
 
-    fn distances(&self, primitive: usize) -> Result<ArrayRef> {
+    fn distances(&mut self, primitive: usize) -> Result<ArrayRef> {
         let partial = &self.partials[primitive];
         let sums: Float64Array = if partial.as_struct_opt().is_some() {
-            let groups = welford::scatter(partial)?.into_iter();
-            groups.map(welford::Welford::distances).collect()
+            let groups = welford::scatter(partial)?;
+            for row in (0..groups.len()).filter(|row| groups[*row].squares.is_infinite()) {
+                let error = "a variance or standard deviation overflows DOUBLE; divide its argument by a constant";
+                self.overflows
+                    .entry(row)
+                    .or_insert_with(|| error.to_owned());
+            }
+            groups
+                .into_iter()
+                .map(welford::Welford::distances)
+                .collect()
         } else {
             let scale = self.plan.scale(primitive)?;
             let sum = |row| Ok(moments_at(partial, row)?.distances(scale));

@@ -21,6 +21,9 @@ impl Welford {
     pub fn add(&mut self, value: f64) {
         self.count += 1;
         let before = value - self.mean;
+        if before.is_infinite() && self.overflows_with(value) {
+            return;
+        }
         self.mean += before / self.count as f64;
         self.squares += before * (value - self.mean);
     }
@@ -38,6 +41,10 @@ impl Welford {
         let (ours, theirs) = (self.count as f64, other.count as f64);
         let count = self.count + other.count;
         let apart = other.mean - self.mean;
+        if apart.is_infinite() && self.overflows_with(other.mean) {
+            self.count = count;
+            return;
+        }
         *self = Self {
             count,
             mean: self.mean + theirs / count as f64 * apart,
@@ -45,7 +52,17 @@ impl Welford {
         };
     }
 
-    /// `None` without values.
+    /// For a value that is infinitely far from the mean. Keeps an overflow apart from the NaN that infinite values give.
+    #[cold]
+    fn overflows_with(&mut self, value: f64) -> bool {
+        let overflows = value.is_finite() && self.mean.is_finite();
+        if overflows {
+            self.squares = f64::INFINITY;
+        }
+        overflows
+    }
+
+    /// `None` without values, and infinite after an overflow.
     pub fn distances(self) -> Option<f64> {
         (self.count > 0).then_some(self.squares)
     }
@@ -108,6 +125,18 @@ mod tests {
         let mut distances = Welford::default();
         values.iter().for_each(|value| distances.add(*value));
         distances
+    }
+
+    #[test]
+    fn only_an_overflow_is_infinite() {
+        for values in [[1e200, -1e200, 0.0], [1e308, -1e308, 0.0]] {
+            assert_eq!(of(&values).squares, f64::INFINITY);
+            let mut merged = of(&values[..1]);
+            merged.merge(of(&values[1..2]));
+            merged.merge(of(&values[2..]));
+            assert_eq!((merged.count, merged.squares), (3, f64::INFINITY));
+        }
+        assert!(of(&[1.0, f64::INFINITY, 1.0]).squares.is_nan());
     }
 
     #[test]

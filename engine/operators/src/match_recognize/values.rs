@@ -9,7 +9,7 @@ use arrow::array::{ArrayRef, BinaryArray, BooleanArray, RecordBatch, StringArray
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use datafusion_physical_expr::PhysicalExpr;
 use datafusion_physical_expr::utils::collect_columns;
-use weir_dataflow::agg::MATCH_ROWTIME;
+use weir_dataflow::agg::{MATCH_ROWTIME, NULL_TIME_MS};
 use weir_dataflow::key::KeyEncoder;
 use weir_dataflow::schema::decode_schema;
 use weir_dataflow::{Error, Result};
@@ -299,7 +299,8 @@ impl Values {
         let is_rowtime = |value: &usize| self.values[*value].is_rowtime;
         let of_rows = all.clone().filter(|value| !is_rowtime(value));
         let mut columns = self.columns_of(of_rows, partition, run)?;
-        for value in all.filter(is_rowtime) {
+        // A match of rows without a time has none, also if WITHIN has released it later.
+        for value in all.filter(|value| is_rowtime(value) && time_ms > NULL_TIME_MS / 2) {
             let data_type = self.schema.field(value).data_type();
             columns[value] = times_of(std::iter::once(time_ms), data_type)?;
         }

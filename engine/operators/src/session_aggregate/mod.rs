@@ -1,5 +1,5 @@
 //! Aggregation in sessions: windows that end when no row has come for a gap of time. A session has accumulators of its own; when a row closes the gap
-//! between two of them, they become one.
+//! between two of them, they become one. With `splits_sessions`, the rows of each time are stored as a session, and merged only when they end.
 //!
 //! State: tables 0 and 1 as GROUP BY has them, with the session's name (8 bytes, order-preserving) in front of the key; its first and last time
 //! are the last two accumulators. The sessions of each key and their timers are derived from these.
@@ -141,7 +141,7 @@ impl KeyedOperator for SessionAggregate {
                 id: Reader(named).ordered()?,
             };
             self.sessions
-                .update(*slot, |sessions| sessions.0.push(session));
+                .update(*slot, |sessions| sessions.insert(session));
             self.timers
                 .register(session.due_ms(), self.sessions.key(*slot));
         }
@@ -204,7 +204,8 @@ impl KeyedOperator for SessionAggregate {
 impl SessionAggregate {
     /// Emits some of the sessions that have ended by `until_ms`.
     fn fire(&mut self, until_ms: i64, context: &mut Context<'_>) -> Result<()> {
-        let (local_ms, mut ended) = (self.emitter.clock.watermark(until_ms), Vec::new());
+        let local_ms = self.emitter.clock.watermark(until_ms);
+        let (mut ended, mut merges) = (Vec::new(), Vec::new());
         self.timers
             .take_due(local_ms, &mut self.keys, &mut context.state)?;
         self.sessions.resolve(&mut self.keys, &mut context.state)?;
@@ -217,16 +218,15 @@ impl SessionAggregate {
                     .due_ms()
                     .is_some_and(|due_ms| due_ms <= local_ms)
             {
-                ended.extend(
-                    self.sessions
-                        .update(slot, Sessions::take_earliest)
-                        .map(|session| (slot, session)),
-                );
+                let merge = |from, into| merges.push((slot, from, into));
+                let session = self.sessions.update(slot, |open| open.take_earliest(merge));
+                ended.extend(session.map(|session| (slot, session)));
             }
             if let Some(due_ms) = self.sessions.get(slot).due_ms() {
                 self.timers.register(due_ms, self.sessions.key(slot));
             }
         }
+        self.merge(&merges, &mut context.state)?;
         ended.sort_by_key(|(_, session)| session.end);
         self.firing_until_ms = self.timers.may_be_due(local_ms).then_some(until_ms);
         match ended.is_empty() {
@@ -260,28 +260,30 @@ impl SessionAggregate {
                 id: *instant,
             };
             let slot = self.keys.slots[row];
-            ids.push(
-                match self
-                    .sessions
-                    .update(slot, |open| open.place(own, watermark.1))
-                {
-                    Placed::Late => {
-                        late.push(row);
-                        continue;
+            let placed = self.sessions.update(slot, |open| {
+                if self.spec.splits_sessions {
+                    open.place_apart(own, watermark.1, batch.kind(row).is_retraction())
+                } else {
+                    open.place(own, watermark.1)
+                }
+            });
+            ids.push(match placed {
+                Placed::Late => {
+                    late.push(row);
+                    continue;
+                }
+                Placed::Opened => {
+                    if self.sessions.get(slot).0.first() == Some(&own) {
+                        self.timers
+                            .register(own.due_ms(), self.keys.encoded.get(row));
                     }
-                    Placed::Opened => {
-                        if self.sessions.get(slot).due_ms() == Some(own.due_ms()) {
-                            self.timers
-                                .register(own.due_ms(), self.keys.encoded.get(row));
-                        }
-                        own.id
-                    }
-                    Placed::In { id, merged } => {
-                        merges.extend(merged.into_iter().map(|from| (row, from, id)));
-                        id
-                    }
-                },
-            );
+                    own.id
+                }
+                Placed::In { id, merged } => {
+                    merges.extend(merged.into_iter().map(|from| (row, from, id)));
+                    id
+                }
+            });
             kept.push(row as u32);
         }
         self.late
@@ -308,7 +310,39 @@ impl SessionAggregate {
             .slots
             .iter()
             .for_each(|slot| self.store.set_alive(*slot, true));
-        self.merge(&merges, state)
+        if self.spec.splits_sessions {
+            let places = kept
+                .iter()
+                .zip(&ids)
+                .map(|(row, id)| (*row as usize, *id, local[*row as usize]));
+            return self.remove_emptied(places, state);
+        }
+        let of_slot = |(row, from, into): (usize, i64, i64)| (self.keys.slots[row], from, into);
+        self.merge(&Vec::from_iter(merges.into_iter().map(of_slot)), state)
+    }
+
+    /// Removes the parts that a batch has left without rows. `places` has each counted row, the ID of its part, and its local time.
+    fn remove_emptied(
+        &mut self,
+        places: impl Iterator<Item = (usize, i64, i64)>,
+        state: &mut State<'_>,
+    ) -> Result<()> {
+        let Some(rows) = self.store.plan().declared.row_count else {
+            return Ok(());
+        };
+        self.store.end_emptied(&self.named.slots, state)?;
+        for ((row, id, time), part) in places.zip(&self.named.slots) {
+            if self.store.accumulators().count(rows, *part) > 0 {
+                continue;
+            }
+            self.store.set_alive(*part, false);
+            let slot = self.keys.slots[row];
+            if let Some(before) = self.sessions.update(slot, |open| open.remove(id, time)) {
+                self.timers
+                    .register(before.due_ms(), self.sessions.key(slot));
+            }
+        }
+        Ok(())
     }
 
     /// Rows of this batch that came before their session became part of another one.
@@ -337,14 +371,12 @@ impl SessionAggregate {
         Ok(arrow::compute::take_record_batch(&timed, &kept)?)
     }
 
-    /// What sessions have counted that are part of others now.
-    fn merge(&mut self, merges: &[(usize, i64, i64)], state: &mut State<'_>) -> Result<()> {
+    /// What sessions have counted that are part of others now. Each pair of IDs follows the slot of its key.
+    fn merge(&mut self, merges: &[(u32, i64, i64)], state: &mut State<'_>) -> Result<()> {
         self.named.clear();
-        for (row, from, into) in merges {
-            self.named
-                .push(&ordered(*from), self.keys.encoded.get(*row))?;
-            self.named
-                .push(&ordered(*into), self.keys.encoded.get(*row))?;
+        for (slot, from, into) in merges {
+            self.named.push(&ordered(*from), self.sessions.key(*slot))?;
+            self.named.push(&ordered(*into), self.sessions.key(*slot))?;
         }
         self.store.resolve(&mut self.named, state)?;
         for [from, into] in self.named.slots.as_chunks().0 {

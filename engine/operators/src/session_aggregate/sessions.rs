@@ -1,6 +1,7 @@
 //! Which sessions are open, and which one a row belongs to. Times are in milliseconds.
 //!
-//! A row opens a session from its time to its time plus the gap. Sessions of a key that touch become one.
+//! A row opens a session from its time to its time plus the gap. Sessions of a key that touch become one: at once if rows are only added,
+//! and when they end if rows can be retracted. Until then, those are the parts of a session.
 
 use weir_dataflow::Result;
 
@@ -29,7 +30,7 @@ pub enum Placed {
     In { id: i64, merged: Vec<i64> },
 }
 
-/// The open sessions of one key.
+/// The open sessions or parts of one key, in the order of their starts.
 #[derive(Debug, Default)]
 pub struct Sessions(pub Vec<Session>);
 
@@ -46,8 +47,7 @@ impl Sessions {
             };
         }
         let touches = |session: &&Session| session.touches(&row);
-        let mut touched: Vec<Session> = self.0.iter().filter(touches).copied().collect();
-        touched.sort_unstable_by_key(|session| session.start);
+        let touched: Vec<Session> = self.0.iter().filter(touches).copied().collect();
         let end = touched
             .iter()
             .map(|session| session.end)
@@ -56,9 +56,7 @@ impl Sessions {
             return Placed::Late;
         }
         let Some((first, others)) = touched.split_first() else {
-            // Most keys never have a second session.
-            self.0.reserve_exact(usize::from(self.0.is_empty()));
-            self.0.push(row);
+            self.insert(row);
             return Placed::Opened;
         };
         self.0.retain(|session| !others.contains(session));
@@ -71,15 +69,64 @@ impl Sessions {
         }
     }
 
-    /// Removes the session that ends first.
-    pub fn take_earliest(&mut self) -> Option<Session> {
-        let at = (0..self.0.len()).min_by_key(|at| self.0[*at].end)?;
-        Some(self.0.swap_remove(at))
+    /// Like [`Self::place`], but each time is a part of its own. A retraction without a part is late, since its row has been emitted or dropped.
+    pub fn place_apart(&mut self, row: Session, watermark_ms: i64, is_retraction: bool) -> Placed {
+        let (before, after) = self.0.split_at(self.started_by(row.start));
+        // State that was written without parts has whole sessions.
+        if let Some(part) = before.last().filter(|part| row.end <= part.end) {
+            return Placed::In {
+                id: part.id,
+                merged: Vec::new(),
+            };
+        }
+        let mut neighbors = before.last().into_iter().chain(after.first());
+        let is_open = row.due_ms() > watermark_ms || neighbors.any(|part| part.touches(&row));
+        if is_retraction || !is_open {
+            return Placed::Late;
+        }
+        self.insert(row);
+        Placed::Opened
+    }
+
+    pub fn insert(&mut self, session: Session) {
+        // Most keys never have a second session.
+        self.0.reserve_exact(usize::from(self.0.is_empty()));
+        self.0.insert(self.started_by(session.start), session);
+    }
+
+    /// Removes the part with this ID, which has a row at `time`. Returns the part before it, which may now end a session.
+    pub fn remove(&mut self, id: i64, time: i64) -> Option<Session> {
+        let at = self.started_by(time).checked_sub(1);
+        let at = at.filter(|at| self.0[*at].id == id)?;
+        self.0.remove(at);
+        self.0[..at].last().copied()
+    }
+
+    fn started_by(&self, time: i64) -> usize {
+        self.0.partition_point(|session| session.start <= time)
+    }
+
+    /// The session that ends first, and the number of its parts.
+    fn earliest(&self) -> Option<(Session, usize)> {
+        let (mut whole, mut parts) = (*self.0.first()?, 1);
+        while let Some(next) = self.0.get(parts).filter(|next| next.touches(&whole)) {
+            (whole.end, parts) = (whole.end.max(next.end), parts + 1);
+        }
+        Some((whole, parts))
+    }
+
+    /// Removes the session that ends first. `merge` gets the ID of each further part, and that of the session.
+    pub fn take_earliest(&mut self, mut merge: impl FnMut(i64, i64)) -> Option<Session> {
+        let (whole, parts) = self.earliest()?;
+        for part in self.0.drain(..parts).skip(1) {
+            merge(part.id, whole.id);
+        }
+        Some(whole)
     }
 
     /// The watermark that ends the earliest session.
     pub fn due_ms(&self) -> Option<i64> {
-        self.0.iter().map(Session::due_ms).min()
+        self.earliest().map(|(session, _)| session.due_ms())
     }
 }
 
@@ -118,6 +165,8 @@ impl Value for Sessions {
             let (start, end, id) = (reader.signed()?, reader.signed()?, reader.signed()?);
             sessions.push(Session { start, end, id });
         }
+        // Earlier releases stored them in any order.
+        sessions.sort_by_key(|session| session.start);
         Ok(Self(sessions))
     }
 }
@@ -145,7 +194,10 @@ mod tests {
         assert_eq!(place(&mut sessions, 118, 0), Some((100, vec![140])));
         assert_eq!(sessions.due_ms(), Some(149));
         let (start, end, id) = (100, 150, 100);
-        assert_eq!(sessions.take_earliest(), Some(Session { start, end, id }));
+        assert_eq!(
+            sessions.take_earliest(|_, _| unreachable!()),
+            Some(Session { start, end, id })
+        );
         assert!(sessions.is_empty());
     }
 

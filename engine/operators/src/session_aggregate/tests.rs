@@ -76,14 +76,46 @@ fn a_row_between_two_sessions_makes_them_one() {
     }
 }
 
+fn splitting() -> v1::WindowAggregate {
+    v1::WindowAggregate {
+        input_retracts: true,
+        splits_sessions: true,
+        ..spec()
+    }
+}
+
+fn changes(lines: &[&str]) -> Batch {
+    parse(
+        &input(),
+        &lines.join("\n").replace('@', "1970-01-01T00:00:00."),
+    )
+}
+
 #[test]
-fn rows_that_are_taken_back_leave_their_session_as_long_as_it_was() {
-    let mut spec = spec();
-    spec.input_retracts = true;
-    let changes = |lines: &[&str]| {
-        let text = lines.join("\n").replace('@', "1970-01-01T00:00:00.");
-        parse(&input(), &text)
-    };
+fn a_retraction_ends_a_session_earlier() {
+    let mut harness = fixture(&splitting()).open();
+    let all = rows(&[(1, 100, 1), (1, 108, 2), (1, 116, 4), (1, 124, 8)]);
+    harness.push(0, all).unwrap();
+    assert!(rows_until(&mut harness, 112).is_empty());
+    harness.push(0, changes(&["-D 1 @116 4"])).unwrap();
+    assert_eq!(
+        short(rows_until(&mut harness, 117)),
+        ["1 2 3 2 0.100 0.118"]
+    );
+    // The first is emitted already, and the second is in an open session.
+    let late = changes(&["-D 1 @108 2", "-U 1 @124 8", "+U 1 @125 9"]);
+    harness.push(0, late).unwrap();
+    assert_eq!(
+        short(rows_until(&mut harness, 200)),
+        ["1 1 9 1 0.125 0.135"]
+    );
+    harness.snapshot().unwrap();
+    assert_eq!(stored(&mut harness), 0);
+}
+
+#[test]
+fn a_retraction_shortens_a_session_across_a_restore() {
+    let spec = splitting();
     let before = changes(&["+I 1 @100 4", "+I 1 @105 5", "+I 2 @100 7", "-U 1 @100 4"]);
     let behind = changes(&["-D 2 @100 7", "+U 1 @108 6"]);
     let seen = after_restore(
@@ -91,7 +123,7 @@ fn rows_that_are_taken_back_leave_their_session_as_long_as_it_was() {
         &[rows_in(0, before)],
         &[rows_in(0, behind), time(200)],
     );
-    assert_eq!(short(seen), ["1 2 11 2 0.100 0.118"]);
+    assert_eq!(short(seen), ["1 2 11 2 0.105 0.118"]);
 }
 
 #[test]
@@ -157,14 +189,23 @@ proptest! {
     fn sessions_are_those_of_the_definition(
         batches in prop::collection::vec(prop::collection::vec((0i64..3, 0i64..60, 0i64..4), 1..8), 1..8),
         memory in prop::sample::select(vec![usize::MAX, 1]),
+        retracted in prop::option::of(prop::collection::vec(any::<prop::sample::Index>(), 16)),
     ) {
-        let mut cluster = fixture(&spec()).with_memory(memory).cluster(&[0], 2);
+        let spec = if retracted.is_some() { splitting() } else { spec() };
+        let mut cluster = fixture(&spec).with_memory(memory).cluster(&[0], 2);
         let (mut all, mut out) = (Vec::new(), Vec::new());
         for (number, rows_of) in batches.iter().enumerate() {
             let base = number as i64 * 30;
             let shifted: Vec<_> = rows_of.iter().map(|(k, t, v)| (*k, base + t, *v)).collect();
             cluster.push(&rows(&shifted));
             all.extend(shifted);
+            for index in retracted.iter().flatten().skip(number * 2).take(2) {
+                let open = Vec::from_iter((0..all.len()).filter(|at| all[*at].1 >= base));
+                if !open.is_empty() {
+                    let (k, t, v) = all.remove(*index.get(&open));
+                    cluster.push(&changes(&[&format!("-D {k} @{t:03} {v}")]));
+                }
+            }
             // No row to come is in a session that has ended.
             cluster.watermark(base + 28);
             out.extend(cluster.rows());

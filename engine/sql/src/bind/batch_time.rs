@@ -1,7 +1,9 @@
 //! In batch mode, any timestamp can be the time of a window or a pattern, because no row is late.
 
 use datafusion_common::ScalarValue;
+use weir_dataflow::agg::NULL_TIME_MS;
 use weir_dataflow::types::{LogicalField, LogicalType};
+use weir_expr::coerce::KNOWN_AS;
 
 use super::call::implicit_cast;
 use super::expr::coerce;
@@ -14,13 +16,13 @@ use crate::rel::{Column, Rel, RelRef, TimeAttribute, expr_schema, extended};
 /// The name of the added column.
 const NAME: &str = "$time";
 
-/// What becomes of a row whose timestamp is NULL. Both follow Flink.
+/// What becomes of a row whose timestamp is NULL.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum NullTime {
     /// It is in no window.
     Dropped,
-    /// A pattern sees it at 1970-01-01.
-    Epoch,
+    /// A pattern sees it before all others.
+    First,
 }
 
 /// Whether a column is no time attribute, but [`with_event_time`] can make one of it.
@@ -54,9 +56,15 @@ pub(super) fn with_event_time(
         input = Rel::filter(input, input_ref(place).is_not_null());
     } else if given.nullable {
         let is_local = matches!(field.logical_type, LogicalType::TimestampLtz(_));
-        let epoch = ScalarValue::TimestampMillisecond(Some(0), is_local.then(|| "UTC".into()));
-        let epoch = exact(epoch, field.logical_type.clone());
-        (time, _) = coerce(context, scalar("COALESCE", vec![time, epoch])?, &schema)?;
+        let or_at = |millis: i64| {
+            let default =
+                ScalarValue::TimestampMillisecond(Some(millis), is_local.then(|| "UTC".into()));
+            let default = exact(default, field.logical_type.clone());
+            scalar("COALESCE", vec![time.clone(), default])
+        };
+        // Savepoints know the column by 1970, where Flink puts such a row.
+        let known = scalar(KNOWN_AS, vec![or_at(0)?, or_at(NULL_TIME_MS)?])?;
+        (time, _) = coerce(context, known, &schema)?;
     }
     let column = Column {
         time: Some(TimeAttribute::Rowtime),

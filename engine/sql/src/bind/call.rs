@@ -405,8 +405,13 @@ fn read_composite(
         .map(|expr| analyzer.typed(expr));
     let typed = typed.collect::<Result<Vec<_>>>()?;
     let filter = read_filter(analyzer, function)?;
-    let composite = composite::compose(name, typed, &arguments, Place::Grouped)
-        .map_err(|error| error.at(whole))?;
+    let place = if analyzer.has_updates {
+        Place::Retracting
+    } else {
+        Place::Grouped
+    };
+    let composite =
+        composite::compose(name, typed, &arguments, place).map_err(|error| error.at(whole))?;
     let mut calls = Vec::with_capacity(composite.parts.len());
     for part in &composite.parts {
         let (argument, field) = analyzer

@@ -59,6 +59,8 @@ pub(super) const SORTED_ARRAY_AGG: &str = "__sorted_array_agg";
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Place {
     Grouped,
+    /// Grouped, over an input with updates, whose state is exact for every type.
+    Retracting,
     Over,
 }
 
@@ -378,9 +380,10 @@ fn variance(
         Ok(cast(result, result_type.clone()))
     };
     let part = |function, argument| Part { function, argument };
-    if place == Place::Grouped {
-        // The formula is too imprecise for exact types. It then only identifies the operators, and a third part is the result.
-        let is_exact = !type_of_variance(&field).to_arrow().is_floating();
+    if place != Place::Over {
+        // The formula would waste the precision and range of exact state. It then only identifies the operators, and a third part is the result.
+        let is_exact =
+            place == Place::Retracting || !type_of_variance(&field).to_arrow().is_floating();
         let functions = [SQUARED_DISTANCES, "COUNT"].into_iter();
         let parts = functions.chain(is_exact.then_some(name));
         return Ok(Composite {

@@ -35,6 +35,8 @@ pub(super) struct Analyzer<'a> {
     /// Calls of aggregate functions found so far, where the clause may have them. A call stands in the expression as the column
     /// after the scope's columns and the calls before it.
     pub aggregates: Option<&'a mut Vec<AggregateCall>>,
+    /// Whether the input of those aggregates has updates.
+    pub has_updates: bool,
     /// Calls with OVER found so far, where the clause may have them.
     pub overs: Option<&'a mut Overs>,
     /// Name of the clause, for errors: "WHERE".
@@ -84,6 +86,7 @@ impl<'a> Analyzer<'a> {
             context,
             scope,
             aggregates: None,
+            has_updates: false,
             overs: None,
             clause,
             schema: expr_schema(&scope.row_in_sight())?,
@@ -96,9 +99,11 @@ impl<'a> Analyzer<'a> {
         scope: &'a Scope,
         clause: &'static str,
         aggregates: &'a mut Vec<AggregateCall>,
+        has_updates: bool,
     ) -> Result<Self> {
         let mut analyzer = Self::new(context, scope, clause)?;
         analyzer.aggregates = Some(aggregates);
+        analyzer.has_updates = has_updates;
         Ok(analyzer)
     }
 
@@ -140,10 +145,11 @@ impl<'a> Analyzer<'a> {
                     return ControlFlow::Break(exhausted);
                 }
                 let (mut ignored, mut overs) = (Vec::new(), Overs::default());
-                let failure = Analyzer::with_aggregates(self.context, self.scope, "", &mut ignored)
-                    .map(|analyzer| analyzer.with_overs(&mut overs))
-                    .and_then(|mut analyzer| analyzer.raw(part))
-                    .map(|raw| coerce(self.context, raw, self.schema));
+                let failure =
+                    Analyzer::with_aggregates(self.context, self.scope, "", &mut ignored, false)
+                        .map(|analyzer| analyzer.with_overs(&mut overs))
+                        .and_then(|mut analyzer| analyzer.raw(part))
+                        .map(|raw| coerce(self.context, raw, self.schema));
                 match failure {
                     Ok(Err(error)) => ControlFlow::Break(error.at(part)),
                     _ => ControlFlow::Continue(()),

@@ -113,7 +113,7 @@ pub(super) fn plan(
             nulls_first: true,
         };
         order.insert(0, exact);
-        input = batch_time::with_event_time(context, input, time, NullTime::Epoch)?;
+        input = batch_time::with_event_time(context, input, time, NullTime::First)?;
         time = input.columns.len() - 1;
         let added = Scope::of_relation(None, &input.columns[time..]);
         scope.columns.extend(added.columns);

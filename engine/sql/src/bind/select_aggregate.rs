@@ -45,17 +45,25 @@ pub(super) fn plan(
     }
     let mut calls = Vec::new();
     let mut overs = Overs::new(&select.named_window);
-    let raw_items = raw_items(context, scope, items, &mut calls, &mut overs)?;
+    let raw_items = raw_items(
+        context,
+        scope,
+        items,
+        &mut calls,
+        &mut overs,
+        input.updating,
+    )?;
     let raw_having = match having {
-        Some(having) => {
-            Some(Analyzer::with_aggregates(context, scope, "HAVING", &mut calls)?.raw(having)?)
-        }
+        Some(having) => Some(
+            Analyzer::with_aggregates(context, scope, "HAVING", &mut calls, input.updating)?
+                .raw(having)?,
+        ),
         None => None,
     };
     let qualify = query::qualify(select, items);
     let raw_qualify = match &qualify {
         Some(qualify) => Some(
-            Analyzer::with_aggregates(context, scope, "QUALIFY", &mut calls)?
+            Analyzer::with_aggregates(context, scope, "QUALIFY", &mut calls, input.updating)?
                 .with_overs(&mut overs)
                 .raw(qualify)?,
         ),
@@ -163,9 +171,10 @@ fn raw_items(
     items: &[SelectExpr],
     calls: &mut Vec<AggregateCall>,
     overs: &mut Overs,
+    has_updates: bool,
 ) -> Result<Vec<Expr>> {
     let mut analyzer =
-        Analyzer::with_aggregates(context, scope, "SELECT", calls)?.with_overs(overs);
+        Analyzer::with_aggregates(context, scope, "SELECT", calls, has_updates)?.with_overs(overs);
     items
         .iter()
         .map(|item| match &item.expr {

@@ -41,7 +41,11 @@ impl Lowering<'_> {
         };
         match window {
             WindowSource::Assign(window) => {
-                aggregate.window = Some(window_spec(self.context, window))
+                let window = window_spec(self.context, window);
+                aggregate.splits_sessions = input.updating
+                    && window.kind() == v1::WindowKind::Session
+                    && !window.processing_time;
+                aggregate.window = Some(window);
             }
             WindowSource::Attached { start, end } => {
                 aggregate.window_start_column = Some(encode::index(*start));

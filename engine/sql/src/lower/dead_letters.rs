@@ -1,10 +1,11 @@
 //! The dead-letter sink. It has no inputs in the plan, so that it affects the identity of no operator.
 
-use weir_dataflow::agg::Variance;
+use weir_dataflow::agg::{SQUARED_DISTANCES, Variance};
 use weir_proto::v1;
 use weir_proto::v1::aggregate_call::UniqueKeys;
 use weir_proto::v1::expression_node::{self, literal};
 use weir_proto::v1::operator::Kind;
+use weir_proto::v1::window_aggregate::Phase;
 
 use super::identity::meaning;
 use super::{Lowering, encode};
@@ -125,10 +126,15 @@ pub(super) fn of(node: &Node, nodes: &[Node]) -> v1::DeadLetters {
 /// Whether a join would take a group that is set aside for its overflowing result as a group without rows.
 fn is_missed_by_join(node: &Node, nodes: &[Node]) -> bool {
     let can_overflow = |call: &v1::AggregateCall| {
-        matches!(call.function.as_str(), "SUM" | "AVG") || Variance::of(&call.function).is_some()
+        matches!(call.function.as_str(), "SUM" | "AVG" | SQUARED_DISTANCES)
+            || Variance::of(&call.function).is_some()
     };
-    if !matches!(&node.kind, Kind::GroupAggregate(spec) if spec.aggregates.iter().any(can_overflow))
-    {
+    let calls = match &node.kind {
+        Kind::GroupAggregate(spec) => &spec.aggregates,
+        Kind::WindowAggregate(spec) if spec.phase() != Phase::Local => &spec.aggregates,
+        _ => return false,
+    };
+    if !calls.iter().any(can_overflow) {
         return false;
     }
     let mut is_reached = vec![false; nodes.len()];
@@ -149,11 +155,19 @@ fn is_missed_by_join(node: &Node, nodes: &[Node]) -> bool {
 
 /// Whether an operator emits a row because one of its inputs lacks a partner for it.
 fn shows_absence(kind: &Kind, input: u32) -> bool {
-    let Kind::Join(join) = kind else {
-        return false;
+    let kind = match kind {
+        Kind::Join(join) if !join.always_matches => join.kind(),
+        Kind::WindowJoin(join) => join.kind(),
+        Kind::IntervalJoin(v1::IntervalJoin {
+            join: Some(join), ..
+        })
+        | Kind::TemporalJoin(v1::TemporalJoin {
+            join: Some(join), ..
+        }) => join.kind(),
+        _ => return false,
     };
-    match join.kind() {
-        v1::JoinKind::Left | v1::JoinKind::Anti => input == 1 && !join.always_matches,
+    match kind {
+        v1::JoinKind::Left | v1::JoinKind::Anti => input == 1,
         v1::JoinKind::Right => input == 0,
         kind => kind == v1::JoinKind::Full,
     }

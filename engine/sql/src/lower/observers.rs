@@ -46,7 +46,7 @@ impl Lowering<'_> {
             // Ties are ranked in arrival order.
             Kind::Rank(rank) => rank.input_retracts,
             Kind::OverAggregate(over) => over.input_retracts,
-            // A retraction does not shrink a session, and cannot leave a window that has closed.
+            // A retraction cannot leave a window that has closed.
             Kind::WindowAggregate(aggregate) => aggregate.input_retracts,
             Kind::GroupAggregate(aggregate) if aggregate.input_retracts => {
                 self.depends_on_history(node, &aggregate.aggregates)?

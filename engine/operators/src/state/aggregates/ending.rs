@@ -3,7 +3,7 @@
 use weir_common::key_group::KeyGroup;
 use weir_dataflow::{Result, StateWrites};
 
-use super::{AggregateTable, DISTINCT, GROUPS, Origin, VALUES, tables};
+use super::{AggregateTable, DISTINCT, GROUPS, Origin, tables};
 use crate::codec::{Reader, put_bytes};
 use crate::state::backend::{Lookups, prefix_range};
 use crate::state::expiry::Expiry;
@@ -133,21 +133,16 @@ impl AggregateTable {
         self.end_groups(&[from], state)
     }
 
-    /// Deletes groups whose keys are not used again. Only for a table without a prefix.
+    /// Deletes groups. Only for a table without a prefix.
     pub fn end_groups(&mut self, slots: &[u32], state: &mut State<'_>) -> Result<()> {
         self.thaw_whole(slots, state)?;
         for slot in slots {
             let is_stored = self.origins[*slot as usize] != Origin::New;
-            let distinct = (is_stored && !self.plan.sets.is_empty()).then_some(DISTINCT);
-            let values = self.accumulators.is_partial(*slot).then_some(VALUES);
-            for table in distinct.into_iter().chain(values) {
-                let mut prefix = Vec::new();
-                let group = self.keys.put_prefix(*slot, &mut prefix);
-                self.deleted
-                    .deleted_ranges
-                    .push(prefix_range(table, group, prefix));
+            if (is_stored && !self.plan.sets.is_empty()) || self.accumulators.is_partial(*slot) {
+                self.discard(*slot);
+            } else {
+                self.set_alive(*slot, false);
             }
-            self.set_alive(*slot, false);
         }
         Ok(())
     }

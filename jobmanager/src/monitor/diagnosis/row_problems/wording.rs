@@ -28,7 +28,7 @@ pub fn cause(problem: &v1::RowProblem) -> String {
         Kind::Failed => removed("dropped", "failed row"),
         Kind::Future => format!("kept {count} future row{s} from advancing the watermark"),
         Kind::Nulled => format!("read {count} invalid value{s} of column '{column}' as NULL"),
-        Kind::AlwaysNull => format!("found no value for column '{column}' in {count} row{s}"),
+        Kind::AlwaysNull => format!("read only NULL for column '{column}' in {count} row{s}"),
         Kind::Unspecified => format!("had a problem with {count} row{s}"),
     };
     let detail = match problem.event_time_ms {
@@ -73,7 +73,7 @@ fn remedy(problem: &v1::RowProblem) -> &'static str {
         Kind::Nulled => {
             "correct the column's type, or declare it as STRING and convert it in the query"
         }
-        Kind::AlwaysNull => "unless the field is optional, name the column exactly like it",
+        Kind::AlwaysNull => "unless that is expected, name the column exactly like the field",
         Kind::Unspecified => "",
     }
 }
