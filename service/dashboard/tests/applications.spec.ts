@@ -18,7 +18,7 @@ async function chooseFile(page: Page, path: string) {
   await page.locator("input[type=file]").setInputFiles(path);
 }
 
-test("deploys a file, takes a snapshot, updates, rolls back and restores", async ({ page, weir }) => {
+test("deploys a file, takes a snapshot, updates, rolls back and restores", { tag: "@long" }, async ({ page, weir }) => {
   await page.goto("/");
   await expect(page.getByText("No applications yet")).toBeVisible();
   await button(page, "Deploy").click();
@@ -67,7 +67,7 @@ test("deploys a file, takes a snapshot, updates, rolls back and restores", async
   await expect(page.getByRole("list", { name: "Steps" })).toContainText("version 1");
 });
 
-test("compares the SQL and the settings of any two versions", async ({ page, weir }) => {
+test("compares the SQL and the settings of any two versions", { tag: "@long" }, async ({ page, weir }) => {
   const spec = { settings: { "table.exec.state.ttl": "1 d" }, properties: { shop: { values: { region: "north" } } } };
   await weir.deploy("edited", countingScript("first"), {}, { noStart: true });
   await weir.deploy("edited", countingScript("second"), spec, { noStart: true });
@@ -87,7 +87,7 @@ test("compares the SQL and the settings of any two versions", async ({ page, wei
   await expect(settings).toHaveText(["properties.shop.regionnot setnorth", "settings.table.exec.state.ttlnot set1 d"]);
 });
 
-test("the log omits routine checkpoints", async ({ page, weir }) => {
+test("the log omits routine checkpoints", { tag: "@long" }, async ({ page, weir }) => {
   await weir.deploy("quiet", countingScript("quiet"), { checkpoints: { intervalMs: 200 } });
   const { jobId } = (await weir.application("quiet")).application;
   const checkpoints = async () => (await weir.rpc("MonitorService/ListCheckpoints", { jobId })).checkpoints ?? [];
@@ -132,52 +132,52 @@ test("rescales, stops, starts and deletes", async ({ page, weir, expectedFailure
   await expect(page.getByText("No applications yet")).toBeVisible();
 });
 
-test("the deploy form keeps its input after an error, and changes only what was edited", async ({
-  page,
-  weir,
-  expectedFailures,
-}) => {
-  expectedFailures.push(/DeployApplication/);
-  const properties = { notes: { values: { text: "two\nlines" } } };
-  const spec = { properties, snapshots: { automatic: false }, checkpoints: { minPauseMs: "7" } };
-  await weir.deploy("idle", countingScript("idle"), spec, { noStart: true });
-  await page.goto("/ui/deploy?application=idle");
-  await button(page, "Review").click();
-  await expect(page.getByText("Version 1 is unchanged")).toBeVisible();
-  await page.keyboard.press("Escape");
+test(
+  "the deploy form keeps its input after an error, and changes only what was edited",
+  { tag: "@long" },
+  async ({ page, weir, expectedFailures }) => {
+    expectedFailures.push(/DeployApplication/);
+    const properties = { notes: { values: { text: "two\nlines" } } };
+    const spec = { properties, snapshots: { automatic: false }, checkpoints: { minPauseMs: "7" } };
+    await weir.deploy("idle", countingScript("idle"), spec, { noStart: true });
+    await page.goto("/ui/deploy?application=idle");
+    await button(page, "Review").click();
+    await expect(page.getByText("Version 1 is unchanged")).toBeVisible();
+    await page.keyboard.press("Escape");
 
-  await page.getByLabel("Description").fill("Edited");
-  await page.getByLabel("Snapshot schedule").fill("every day");
-  await button(page, "Review").click();
-  await expect(page.getByRole("alert", { name: "Cannot deploy" })).toContainText("schedule");
-  await page.getByLabel("Snapshot schedule").fill("@daily");
-  await page.getByLabel("Checkpoint interval").fill("2.5");
-  await button(page, "Add property").click();
-  await page.getByLabel("Group of property 2").fill("input");
-  await page.getByLabel("Key of property 2").fill("topic");
-  await page.getByLabel("Value of property 2").fill("orders");
-  await button(page, "Review").click();
-  await button(page.getByRole("dialog"), "Deploy").click();
-  await button(page, "Done").click();
+    await page.getByLabel("Description").fill("Edited");
+    await page.getByLabel("Snapshot schedule").fill("every day");
+    await button(page, "Review").click();
+    await expect(page.getByRole("alert", { name: "Cannot deploy" })).toContainText("schedule");
+    await page.getByLabel("Snapshot schedule").fill("@daily");
+    await page.getByLabel("Checkpoint interval").fill("2.5");
+    await button(page, "Add property").click();
+    await page.getByLabel("Group of property 2").fill("input");
+    await page.getByLabel("Key of property 2").fill("topic");
+    await page.getByLabel("Value of property 2").fill("orders");
+    await button(page, "Review").click();
+    await button(page.getByRole("dialog"), "Deploy").click();
+    await button(page, "Done").click();
 
-  const { application, version } = await weir.application("idle");
-  expect(application.status).toBe("APPLICATION_STATUS_READY");
-  expect(version.spec).toEqual({
-    name: "idle",
-    description: "Edited",
-    properties: { ...properties, input: { values: { topic: "orders" } } },
-    snapshots: { automatic: false, schedule: "@daily" },
-    checkpoints: { minPauseMs: "7", intervalMs: "2500" },
-  });
+    const { application, version } = await weir.application("idle");
+    expect(application.status).toBe("APPLICATION_STATUS_READY");
+    expect(version.spec).toEqual({
+      name: "idle",
+      description: "Edited",
+      properties: { ...properties, input: { values: { topic: "orders" } } },
+      snapshots: { automatic: false, schedule: "@daily" },
+      checkpoints: { minPauseMs: "7", intervalMs: "2500" },
+    });
 
-  await button(page, "Update").click();
-  await expect(page.getByLabel("Description")).toHaveValue("Edited");
-  await weir.deploy("idle", countingScript("someone else"), {}, { noStart: true });
-  await button(page, "Review").click();
-  await expect(page.getByRole("alert", { name: "This form is out of date" })).toContainText("from 2 to 3");
-});
+    await button(page, "Update").click();
+    await expect(page.getByLabel("Description")).toHaveValue("Edited");
+    await weir.deploy("idle", countingScript("someone else"), {}, { noStart: true });
+    await button(page, "Review").click();
+    await expect(page.getByRole("alert", { name: "This form is out of date" })).toContainText("from 2 to 3");
+  },
+);
 
-test("shows the cause of a failure and the next step", async ({ page, weir }) => {
+test("shows the cause of a failure and the next step", { tag: "@long" }, async ({ page, weir }) => {
   await weir.deploy("broken", FAILING_SCRIPT, {}, { noStart: true });
   await weir.deploy("another", FAILING_SCRIPT, {}, { noStart: true });
   await weir.rpc("ApplicationService/StartApplication", { name: "broken", requestId: "start" });
@@ -191,7 +191,7 @@ test("shows the cause of a failure and the next step", async ({ page, weir }) =>
   await expect(page.getByRole("log")).not.toContainText("INFO");
 });
 
-test("shows an autoscaling decision with the lag and parallelism", async ({ page, weir }) => {
+test("shows an autoscaling decision with the lag and parallelism", { tag: "@long" }, async ({ page, weir }) => {
   await weir.deploy("elastic", countingScript("elastic"), { parallelism: 2, autoscaling: { enabled: true, max: 4 } });
   await page.goto("/ui/applications/elastic/autoscaling");
   await expect(page.getByText("Weir scales between 1 and 4 to keep the lag under 30 s.")).toBeVisible();

@@ -13,7 +13,7 @@ CREATE TEMPORARY TABLE flood (n INT) WITH ('connector' = 'datagen',
 CREATE TEMPORARY TABLE totals (k BIGINT, total BIGINT) WITH ('connector' = 'print');
 INSERT INTO totals SELECT n % 2, ${value} FROM ${source} GROUP BY n % 2;`;
 
-test("compares the rows of an edit with those of the deployed version", async ({ page, weir }) => {
+test("compares the rows of an edit with those of the deployed version", { tag: "@long" }, async ({ page, weir }) => {
   const input = join(weir.directory, "compared");
   mkdirSync(input);
   weir.write("compared/1.csv", "100\n200\n401\n");
@@ -31,7 +31,7 @@ test("compares the rows of an edit with those of the deployed version", async ({
   expect((await weir.application("compared")).version.number).toBe("1");
 });
 
-test("offers a backfill, cancels it, and completes another", async ({ page, weir }) => {
+test("offers a backfill, cancels it, and completes another", { tag: "@long" }, async ({ page, weir }) => {
   const input = join(weir.directory, "numbers");
   mkdirSync(input);
   weir.write("numbers/1.csv", "100\n200\n400\n");

@@ -13,7 +13,7 @@ SET 'table.exec.dead-letter-table' = 'rejects';
 INSERT INTO amounts SELECT CAST(amount AS INT) FROM orders;`;
 }
 
-test("counts dead letters by reason and shows the latest", async ({ page, weir }) => {
+test("counts dead letters by reason and shows the latest", { tag: "@long" }, async ({ page, weir }) => {
   const name = "lettered";
   const input = weir.write("orders.json", RECORDS.join("\n") + "\n");
   const files = `'connector' = 'filesystem', 'path' = '${join(weir.directory, "rejects")}', 'format' = 'json'`;
@@ -31,13 +31,17 @@ test("counts dead letters by reason and shows the latest", async ({ page, weir }
   await expect(latest).toContainText("record at byte");
 });
 
-test("names a table that it cannot read, and the setting if there is none", async ({ page, weir }) => {
-  await weir.deploy("printed", script(weir.write("empty.json", ""), "'connector' = 'print'"));
-  await page.goto("/ui/applications/printed/dead-letters");
-  await expect(page.getByText("Weir cannot read the table 'rejects'")).toBeVisible();
-  await expect(page.getByText("Connector 'print' cannot be used as a source")).toBeVisible();
+test(
+  "names a table that it cannot read, and the setting if there is none",
+  { tag: "@long" },
+  async ({ page, weir }) => {
+    await weir.deploy("printed", script(weir.write("empty.json", ""), "'connector' = 'print'"));
+    await page.goto("/ui/applications/printed/dead-letters");
+    await expect(page.getByText("Weir cannot read the table 'rejects'")).toBeVisible();
+    await expect(page.getByText("Connector 'print' cannot be used as a source")).toBeVisible();
 
-  await weir.deploy("plain", countingScript("plain"));
-  await page.goto("/ui/applications/plain/dead-letters");
-  await expect(page.getByText("No dead-letter table")).toBeVisible();
-});
+    await weir.deploy("plain", countingScript("plain"));
+    await page.goto("/ui/applications/plain/dead-letters");
+    await expect(page.getByText("No dead-letter table")).toBeVisible();
+  },
+);

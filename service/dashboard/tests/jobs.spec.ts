@@ -22,44 +22,48 @@ CREATE TABLE events (k INT, v INT, t AS PROCTIME()) WITH (
 CREATE TABLE slow (n BIGINT) WITH ('connector' = 'blackhole', 'sink.rows-per-second' = '4');
 INSERT INTO slow SELECT COUNT(v) OVER (PARTITION BY k ORDER BY t ROWS BETWEEN 1 PRECEDING AND CURRENT ROW) FROM events;`;
 
-test("names a bottleneck, and shows its skew and the checkpoints that it delays", async ({ page, weir }) => {
-  await submit(weir, slowSink(weir.directory), { jobName: HTML, parallelism: 2 });
-  await page.goto("/ui/jobs?state=active");
-  await page.getByRole("link", { name: HTML }).click();
-  await expect(page.getByRole("heading", { level: 1 })).toHaveText(HTML);
-  const graph = page.getByRole("region", { name: "Job graph" });
-  const sink = graph.getByRole("link", { name: /Sink: slow/ });
-  const position = () => sink.evaluate((link) => link.parentElement?.style.transform);
-  const firstPosition = await position();
+test(
+  "names a bottleneck, and shows its skew and the checkpoints that it delays",
+  { tag: "@long" },
+  async ({ page, weir }) => {
+    await submit(weir, slowSink(weir.directory), { jobName: HTML, parallelism: 2 });
+    await page.goto("/ui/jobs?state=active");
+    await page.getByRole("link", { name: HTML }).click();
+    await expect(page.getByRole("heading", { level: 1 })).toHaveText(HTML);
+    const graph = page.getByRole("region", { name: "Job graph" });
+    const sink = graph.getByRole("link", { name: /Sink: slow/ });
+    const position = () => sink.evaluate((link) => link.parentElement?.style.transform);
+    const firstPosition = await position();
 
-  const finding = page.getByRole("note", { name: /Bottleneck/ });
-  await expect(finding).toContainText(/Sink: slow.*rate limit/);
-  await expect(sink).toContainText(/Bottleneck.*External wait([5-9]\d|100)%/);
-  await expect(graph.getByRole("link", { name: /Source: events/ })).toContainText(/Backpressured[1-9]\d+%/);
-  await expect(graph.getByText("Hash")).toBeVisible();
-  expect(await position()).toBe(firstPosition);
+    const finding = page.getByRole("note", { name: /Bottleneck/ });
+    await expect(finding).toContainText(/Sink: slow.*rate limit/);
+    await expect(sink).toContainText(/Bottleneck.*External wait([5-9]\d|100)%/);
+    await expect(graph.getByRole("link", { name: /Source: events/ })).toContainText(/Backpressured[1-9]\d+%/);
+    await expect(graph.getByText("Hash")).toBeVisible();
+    expect(await position()).toBe(firstPosition);
 
-  await graph.getByRole("link", { name: /Source: events/ }).press("Enter");
-  await expect(page.getByRole("region", { name: /^Vertex.*Source: events/ })).toBeVisible();
-  await finding.getByRole("link", { name: "Show the vertex" }).click();
-  await expect(page).toHaveURL(/\?vertex=\d+$/);
-  const vertex = page.getByRole("region", { name: /^Vertex.*Sink: slow/ });
-  await expect(vertex).toContainText(/Skewed.*has 100% of the records, 2\.0 times the mean/);
-  await expect(vertex.locator("tbody td:first-child")).toHaveText([/^0(Bottleneck)?$/, /^1(Bottleneck)?$/]);
+    await graph.getByRole("link", { name: /Source: events/ }).press("Enter");
+    await expect(page.getByRole("region", { name: /^Vertex.*Source: events/ })).toBeVisible();
+    await finding.getByRole("link", { name: "Show the vertex" }).click();
+    await expect(page).toHaveURL(/\?vertex=\d+$/);
+    const vertex = page.getByRole("region", { name: /^Vertex.*Sink: slow/ });
+    await expect(vertex).toContainText(/Skewed.*has 100% of the records, 2\.0 times the mean/);
+    await expect(vertex.locator("tbody td:first-child")).toHaveText([/^0(Bottleneck)?$/, /^1(Bottleneck)?$/]);
 
-  await page.getByRole("tab", { name: "Checkpoints" }).click();
-  await expect(page.getByRole("region", { name: /Checkpoint \d+ in progress/ })).toContainText(
-    /Sink: slow: waiting|uploading/,
-  );
-  const failed = page.getByRole("region", { name: "Checkpoint history" }).getByRole("row", { name: /Failed/ });
-  await expect(failed.first()).toContainText(/expired|time|within/i);
+    await page.getByRole("tab", { name: "Checkpoints" }).click();
+    await expect(page.getByRole("region", { name: /Checkpoint \d+ in progress/ })).toContainText(
+      /Sink: slow: waiting|uploading/,
+    );
+    const failed = page.getByRole("region", { name: "Checkpoint history" }).getByRole("row", { name: /Failed/ });
+    await expect(failed.first()).toContainText(/expired|time|within/i);
 
-  await page.getByRole("button", { name: "Cancel job" }).click();
-  await page.getByRole("button", { name: "Cancel without a savepoint" }).click();
-  await expect(page.getByText("The job was canceled at")).toBeVisible();
-});
+    await page.getByRole("button", { name: "Cancel job" }).click();
+    await page.getByRole("button", { name: "Cancel without a savepoint" }).click();
+    await expect(page.getByText("The job was canceled at")).toBeVisible();
+  },
+);
 
-test("names the Kafka partition that holds back the watermark", async ({ page, weir }) => {
+test("names the Kafka partition that holds back the watermark", { tag: "@long" }, async ({ page, weir }) => {
   const broker = sharedBroker();
   const topic = `clicks-${randomUUID().slice(0, 8)}`;
   const kafka = new Kafka({ brokers: [broker], logLevel: logLevel.NOTHING, retry: { retries: 10 } });

@@ -23,7 +23,7 @@ test("uploads and deploys a jar", { tag: "@long" }, async ({ page, weir }) => {
   expect(existsSync(join(weir.directory, "runs"))).toBe(true);
 });
 
-test("explains why a file cannot be deployed", async ({ page, weir, expectedFailures }) => {
+test("explains why a file cannot be deployed", { tag: "@long" }, async ({ page, weir, expectedFailures }) => {
   expectedFailures.push(/DeployApplication/);
   await page.goto("/ui/deploy");
   await page.getByLabel("Name").fill("rejected");

@@ -42,27 +42,31 @@ test("signs in, disables what the role may not do, and signs out", async ({ page
   await expect(page.getByRole("heading", { name: "Sign in" })).toBeVisible();
 });
 
-test("shows the cluster, and marks it as stale while Weir is unreachable", async ({ page, weir, expectedFailures }) => {
-  const taskManagers = async () => (await weir.rpc("JobService/GetCluster")).taskManagers ?? [];
-  await expect.poll(taskManagers, POLL).not.toEqual([]);
-  await page.goto("/ui/cluster");
-  await expect(page.getByRole("table", { name: "Job managers" })).toContainText(/ActiveLeader1[\d.]+ [MG]iB/);
-  const table = page.getByRole("table", { name: "Task managers" });
-  await expect(table).toContainText(/127\.0\.0\.1:\d+.*Active0 of 8–[\d.]+ [MG]iB/);
+test(
+  "shows the cluster, and marks it as stale while Weir is unreachable",
+  { tag: "@long" },
+  async ({ page, weir, expectedFailures }) => {
+    const taskManagers = async () => (await weir.rpc("JobService/GetCluster")).taskManagers ?? [];
+    await expect.poll(taskManagers, POLL).not.toEqual([]);
+    await page.goto("/ui/cluster");
+    await expect(page.getByRole("table", { name: "Job managers" })).toContainText(/ActiveLeader1[\d.]+ [MG]iB/);
+    const table = page.getByRole("table", { name: "Task managers" });
+    await expect(table).toContainText(/127\.0\.0\.1:\d+.*Active0 of 8–[\d.]+ [MG]iB/);
 
-  expectedFailures.push(/\/api\//, /favicon/);
-  await page.context().setOffline(true);
-  const banner = page.getByText(/This page shows data from \d\d:\d\d:\d\d\. Cannot reach Weir/);
-  await expect(banner).toBeVisible();
-  await expect(table).toContainText("0 of 8");
-  await page.getByRole("link", { name: "Applications" }).click();
-  await expect(page.getByRole("alert", { name: "Cannot load this data" })).toBeVisible();
-  await page.context().setOffline(false);
-  await expect(page.getByText("No applications yet")).toBeVisible();
-  await expect(banner).toBeHidden();
-});
+    expectedFailures.push(/\/api\//, /favicon/);
+    await page.context().setOffline(true);
+    const banner = page.getByText(/This page shows data from \d\d:\d\d:\d\d\. Cannot reach Weir/);
+    await expect(banner).toBeVisible();
+    await expect(table).toContainText("0 of 8");
+    await page.getByRole("link", { name: "Applications" }).click();
+    await expect(page.getByRole("alert", { name: "Cannot load this data" })).toBeVisible();
+    await page.context().setOffline(false);
+    await expect(page.getByText("No applications yet")).toBeVisible();
+    await expect(banner).toBeHidden();
+  },
+);
 
-test("works with the keyboard alone", async ({ page, weir }) => {
+test("works with the keyboard alone", { tag: "@long" }, async ({ page, weir }) => {
   await weir.deploy("keys", countingScript("keys"), {}, { noStart: true });
   await page.goto("/ui/applications/keys");
   await expect(page.getByRole("tab", { name: "Overview" })).toBeVisible();
@@ -83,7 +87,7 @@ test("works with the keyboard alone", async ({ page, weir }) => {
   await expect(page.getByRole("tab", { name: "Overview", selected: true })).toBeVisible();
 });
 
-test("follows the system's theme, and remembers another choice", async ({ page }) => {
+test("follows the system's theme, and remembers another choice", { tag: "@long" }, async ({ page }) => {
   await page.emulateMedia({ colorScheme: "dark" });
   await page.goto("/ui/applications");
   await expect(page.locator("html")).toHaveCSS("color-scheme", "dark");
@@ -93,20 +97,24 @@ test("follows the system's theme, and remembers another choice", async ({ page }
   await expect(page.locator("html")).toHaveCSS("color-scheme", "light");
 });
 
-test("explains unknown addresses, fits a phone, and links to the licenses", async ({ page, expectedFailures }) => {
-  expectedFailures.push(/GetApplication/);
-  await page.setViewportSize({ width: 390, height: 800 });
-  await page.goto("/ui/applications/no.such.app");
-  await expect(page.getByText("This application does not exist")).toBeVisible();
-  await page.goto("/ui/no/such/page");
-  await expect(page).toHaveTitle("Page not found · Weir");
+test(
+  "explains unknown addresses, fits a phone, and links to the licenses",
+  { tag: "@long" },
+  async ({ page, expectedFailures }) => {
+    expectedFailures.push(/GetApplication/);
+    await page.setViewportSize({ width: 390, height: 800 });
+    await page.goto("/ui/applications/no.such.app");
+    await expect(page.getByText("This application does not exist")).toBeVisible();
+    await page.goto("/ui/no/such/page");
+    await expect(page).toHaveTitle("Page not found · Weir");
 
-  await page.getByRole("button", { name: "Navigation" }).click();
-  await page.getByRole("link", { name: "Cluster" }).click();
-  await expect(page.getByRole("table", { name: "Job managers" })).toBeVisible();
-  expect(await page.evaluate(() => document.documentElement.scrollWidth)).toBe(390);
+    await page.getByRole("button", { name: "Navigation" }).click();
+    await page.getByRole("link", { name: "Cluster" }).click();
+    await expect(page.getByRole("table", { name: "Job managers" })).toBeVisible();
+    expect(await page.evaluate(() => document.documentElement.scrollWidth)).toBe(390);
 
-  await page.getByRole("button", { name: "About" }).click();
-  await page.getByRole("menuitem", { name: "Third-party licenses" }).click();
-  await expect(page.locator("body")).toContainText(/@mantine\/core.*MIT License/s);
-});
+    await page.getByRole("button", { name: "About" }).click();
+    await page.getByRole("menuitem", { name: "Third-party licenses" }).click();
+    await expect(page.locator("body")).toContainText(/@mantine\/core.*MIT License/s);
+  },
+);

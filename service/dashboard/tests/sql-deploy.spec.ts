@@ -64,52 +64,64 @@ test("deploys an application, and shows the effect on state before an update", a
   await expect(page.getByText("counts, version 3")).toBeVisible();
 });
 
-test("the review shows a failed connection first, and in another color than the notes", async ({ page, weir }) => {
-  const editor = await Editor.open(page);
-  const dialog = page.getByRole("dialog");
-  await editor.write(`CREATE TABLE absent (k INT) WITH (
+test(
+  "the review shows a failed connection first, and in another color than the notes",
+  { tag: "@long" },
+  async ({ page, weir }) => {
+    const editor = await Editor.open(page);
+    const dialog = page.getByRole("dialog");
+    await editor.write(`CREATE TABLE absent (k INT) WITH (
       'connector' = 'filesystem', 'path' = '${weir.directory}/absent', 'format' = 'csv');
     CREATE TABLE ticks (k INT) WITH ('connector' = 'datagen');
     CREATE TABLE counts (k INT, n BIGINT) WITH ('connector' = 'blackhole');
     INSERT INTO counts SELECT k, COUNT(*) FROM (SELECT k FROM absent UNION ALL SELECT k FROM ticks) GROUP BY k;`);
-  await editor.button("Deploy as application").click();
-  await dialog.getByLabel("Name").fill("misspelled");
-  await editor.button("Review").click();
-  await expect(editor.button("Deploy anyway")).toBeVisible();
-  const failure = dialog.locator("[role=alert], [role=note]").first();
-  const note = dialog.getByRole("note").first();
-  await expect(failure).toContainText("Connection check failed: absent");
-  await expect(dialog.getByText(`${weir.directory}/absent`)).toHaveCount(1);
-  await expect(note).not.toHaveCSS(
-    "background-color",
-    await failure.evaluate((it) => getComputedStyle(it).backgroundColor),
-  );
-});
+    await editor.button("Deploy as application").click();
+    await dialog.getByLabel("Name").fill("misspelled");
+    await editor.button("Review").click();
+    await expect(editor.button("Deploy anyway")).toBeVisible();
+    const failure = dialog.locator("[role=alert], [role=note]").first();
+    const note = dialog.getByRole("note").first();
+    await expect(failure).toContainText("Connection check failed: absent");
+    await expect(dialog.getByText(`${weir.directory}/absent`)).toHaveCount(1);
+    await expect(note).not.toHaveCSS(
+      "background-color",
+      await failure.evaluate((it) => getComputedStyle(it).backgroundColor),
+    );
+  },
+);
 
-test("the review of a script that was run and edited has no conflict, and no effects on state", async ({ page }) => {
-  const tried = (rate: string) => script("k").replaceAll("TEMPORARY ", "").replace("${input.rate}", rate);
-  const editor = await Editor.open(page);
-  const dialog = page.getByRole("dialog");
-  await editor.run(tried("5"));
-  await expect(editor.rows.first()).toBeVisible();
-  await editor.button("Cancel").click();
-  await editor.write(tried("6"));
-  await editor.button("Deploy as application").click();
-  await dialog.getByLabel("Name").fill("tried");
-  await editor.button("Review").click();
-  await expect(dialog).toContainText("creates the application");
-  await expect(dialog).not.toContainText("shared catalog");
-  await expect(dialog.getByRole("table", { name: "Effect on state" })).toBeHidden();
-});
+test(
+  "the review of a script that was run and edited has no conflict, and no effects on state",
+  { tag: "@long" },
+  async ({ page }) => {
+    const tried = (rate: string) => script("k").replaceAll("TEMPORARY ", "").replace("${input.rate}", rate);
+    const editor = await Editor.open(page);
+    const dialog = page.getByRole("dialog");
+    await editor.run(tried("5"));
+    await expect(editor.rows.first()).toBeVisible();
+    await editor.button("Cancel").click();
+    await editor.write(tried("6"));
+    await editor.button("Deploy as application").click();
+    await dialog.getByLabel("Name").fill("tried");
+    await editor.button("Review").click();
+    await expect(dialog).toContainText("creates the application");
+    await expect(dialog).not.toContainText("shared catalog");
+    await expect(dialog.getByRole("table", { name: "Effect on state" })).toBeHidden();
+  },
+);
 
-test("running an application's script leaves the shared catalog unchanged", async ({ page, weir }) => {
-  await weir.deploy("trial", script("k").replace("${input.rate}", "5"));
-  const before = await weir.rpc("CatalogService/GetCatalog");
-  const editor = await Editor.open(page, "?application=trial");
-  await editor.run("CREATE VIEW tried AS SELECT 7 AS n;\nSELECT n FROM tried;");
-  await expect.poll(() => editor.cells()).toEqual([["7"]]);
-  expect(await weir.rpc("CatalogService/GetCatalog")).toEqual(before);
-});
+test(
+  "running an application's script leaves the shared catalog unchanged",
+  { tag: "@long" },
+  async ({ page, weir }) => {
+    await weir.deploy("trial", script("k").replace("${input.rate}", "5"));
+    const before = await weir.rpc("CatalogService/GetCatalog");
+    const editor = await Editor.open(page, "?application=trial");
+    await editor.run("CREATE VIEW tried AS SELECT 7 AS n;\nSELECT n FROM tried;");
+    await expect.poll(() => editor.cells()).toEqual([["7"]]);
+    expect(await weir.rpc("CatalogService/GetCatalog")).toEqual(before);
+  },
+);
 
 test(
   "every example is valid, and a refused deployment keeps the form",

@@ -4,7 +4,7 @@ import { expect, test } from "./support/fixtures";
 
 const CLICKS = "CREATE TEMPORARY TABLE clicks (user_id INT, page_url STRING) WITH ('connector' = 'datagen');";
 
-test("underlines an error at its position, shows the plan and keeps the draft", async ({ page }) => {
+test("underlines an error at its position, shows the plan and keeps the draft", { tag: "@long" }, async ({ page }) => {
   const editor = await Editor.open(page);
   // The emoji is one column for the server, and two code units for the browser.
   await editor.write(`${CLICKS}\nSELECT '😀', user_idd FROM clicks;`);
@@ -25,50 +25,54 @@ test("underlines an error at its position, shows the plan and keeps the draft", 
   await expect(editor.text).toContainText("SELECT '😀', COUNT(*)  FROM clicks;");
 });
 
-test("keeps named drafts, starting with the single draft of earlier releases", async ({ page, weir }) => {
-  const editor = await Editor.open(page);
-  const { name: user } = await (await fetch(`${weir.url}/auth/session`)).json();
-  const key = `weir.sql.draft:${JSON.stringify([user, ""])}`;
-  const stored = JSON.stringify({ sql: "SELECT 'old'", properties: [], version: 0 });
-  await page.evaluate(([key, stored]) => localStorage.setItem(key, stored), [key, stored]);
-  await page.reload();
-  await expect(editor.text).toHaveText("SELECT 'old'");
-  const dialog = page.getByRole("dialog");
-  const choose = async (item: string) => {
-    await page.getByRole("button", { name: /^Drafts/ }).click();
-    await page.getByRole("menuitem", { name: item }).click();
-  };
+test(
+  "keeps named drafts, starting with the single draft of earlier releases",
+  { tag: "@long" },
+  async ({ page, weir }) => {
+    const editor = await Editor.open(page);
+    const { name: user } = await (await fetch(`${weir.url}/auth/session`)).json();
+    const key = `weir.sql.draft:${JSON.stringify([user, ""])}`;
+    const stored = JSON.stringify({ sql: "SELECT 'old'", properties: [], version: 0 });
+    await page.evaluate(([key, stored]) => localStorage.setItem(key, stored), [key, stored]);
+    await page.reload();
+    await expect(editor.text).toHaveText("SELECT 'old'");
+    const dialog = page.getByRole("dialog");
+    const choose = async (item: string) => {
+      await page.getByRole("button", { name: /^Drafts/ }).click();
+      await page.getByRole("menuitem", { name: item }).click();
+    };
 
-  await choose("New draft");
-  await dialog.getByLabel("Name").fill("Draft 1");
-  await expect(editor.button("Save")).toBeDisabled();
-  await dialog.getByLabel("Name").fill("Fraud");
-  await editor.button("Save").click();
-  await expect(editor.text).not.toContainText("old");
-  await editor.write("SELECT 'new'");
-  await choose("Rename");
-  await dialog.getByLabel("Name").fill(HTML);
-  await editor.button("Save").click();
-  await page.reload();
-  await expect(editor.button(`Drafts: ${HTML}`)).toBeVisible();
-  await expect(editor.text).toHaveText("SELECT 'new'");
-  await choose("Draft 1");
-  await expect(editor.text).toHaveText("SELECT 'old'");
+    await choose("New draft");
+    await dialog.getByLabel("Name").fill("Draft 1");
+    await expect(editor.button("Save")).toBeDisabled();
+    await dialog.getByLabel("Name").fill("Fraud");
+    await editor.button("Save").click();
+    await expect(editor.text).not.toContainText("old");
+    await editor.write("SELECT 'new'");
+    await choose("Rename");
+    await dialog.getByLabel("Name").fill(HTML);
+    await editor.button("Save").click();
+    await page.reload();
+    await expect(editor.button(`Drafts: ${HTML}`)).toBeVisible();
+    await expect(editor.text).toHaveText("SELECT 'new'");
+    await choose("Draft 1");
+    await expect(editor.text).toHaveText("SELECT 'old'");
 
-  const other = await Editor.open(await page.context().newPage());
-  await other.button("Drafts: Draft 1").click();
-  await other.page.getByRole("menuitem", { name: HTML }).click();
-  await expect(other.text).toHaveText("SELECT 'new'");
-  await other.write("SELECT 'from another tab'");
-  await other.page.close();
+    const other = await Editor.open(await page.context().newPage());
+    await other.button("Drafts: Draft 1").click();
+    await other.page.getByRole("menuitem", { name: HTML }).click();
+    await expect(other.text).toHaveText("SELECT 'new'");
+    await other.write("SELECT 'from another tab'");
+    await other.page.close();
 
-  await choose("Delete");
-  await editor.button("Delete").click();
-  await expect(editor.text).toHaveText("SELECT 'from another tab'");
-  expect(await page.evaluate((key) => localStorage.getItem(key), key)).toBeNull();
-});
+    await choose("Delete");
+    await editor.button("Delete").click();
+    await expect(editor.text).toHaveText("SELECT 'from another tab'");
+    expect(await page.evaluate((key) => localStorage.getItem(key), key)).toBeNull();
+  },
+);
 
-test("reloading a tab does not overwrite the later edit of another", async ({ page, context }) => {
+test("reloading a tab does not overwrite the later edit of another", { tag: "@long" }, async ({ page, context }) => {
   const editor = await Editor.open(page);
   await editor.write("SELECT 'earlier'");
   const other = await Editor.open(await context.newPage());
@@ -81,7 +85,7 @@ test("reloading a tab does not overwrite the later edit of another", async ({ pa
   await third.page.close();
 });
 
-test("changes the shared catalog only when the user publishes", async ({ page, weir }) => {
+test("changes the shared catalog only when the user publishes", { tag: "@long" }, async ({ page, weir }) => {
   const shared = async () => JSON.stringify((await weir.rpc("CatalogService/GetCatalog")).entries ?? []);
   const view = (n: number) => `CREATE VIEW answers AS SELECT ${n} AS n;`;
   const editor = await Editor.open(page);
@@ -119,7 +123,7 @@ test("changes the shared catalog only when the user publishes", async ({ page, w
   await expect.poll(shared).toBe("[]");
 });
 
-test("completes names, and browses the catalog", async ({ page }) => {
+test("completes names, and browses the catalog", { tag: "@long" }, async ({ page }) => {
   const editor = await Editor.open(page);
   await editor.write(`${CLICKS}\nSELECT * FROM clicks WHERE `);
   await page.keyboard.type("page_");
@@ -148,29 +152,29 @@ test("completes names, and browses the catalog", async ({ page }) => {
   await expect(catalog).not.toContainText(HTML);
 });
 
-test("runs a selection in the session, and restores a session that has ended", async ({
-  page,
-  weir,
-  expectedFailures,
-}) => {
-  expectedFailures.push(/GetSession/);
-  const editor = await Editor.open(page);
-  const executed = page.waitForRequest(/ExecuteStatement/);
-  await editor.run("CREATE VIEW numbers AS SELECT 21 AS n;\nSELECT n FROM numbers;");
-  await expect.poll(() => editor.cells()).toEqual([["21"]]);
-  await expect(editor.button("Cancel")).toBeDisabled();
+test(
+  "runs a selection in the session, and restores a session that has ended",
+  { tag: "@long" },
+  async ({ page, weir, expectedFailures }) => {
+    expectedFailures.push(/GetSession/);
+    const editor = await Editor.open(page);
+    const executed = page.waitForRequest(/ExecuteStatement/);
+    await editor.run("CREATE VIEW numbers AS SELECT 21 AS n;\nSELECT n FROM numbers;");
+    await expect.poll(() => editor.cells()).toEqual([["21"]]);
+    await expect(editor.button("Cancel")).toBeDisabled();
 
-  await editor.write("This line is not SQL.\nSELECT nn FROM numbers");
-  await editor.runLastLine();
-  await expect(page.getByRole("alert")).toContainText("Line 2, column 8");
+    await editor.write("This line is not SQL.\nSELECT nn FROM numbers");
+    await editor.runLastLine();
+    await expect(page.getByRole("alert")).toContainText("Line 2, column 8");
 
-  const sessionId = /[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}/.exec(String((await executed).postDataBuffer()))?.[0];
-  await weir.rpc("SqlService/CloseSession", { sessionId });
-  await editor.write("SELECT 2 * n FROM numbers");
-  await editor.runLastLine();
-  await expect.poll(() => editor.cells()).toEqual([["42"]]);
-  await expect(page.getByText("The session had ended")).toBeVisible();
-});
+    const sessionId = /[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}/.exec(String((await executed).postDataBuffer()))?.[0];
+    await weir.rpc("SqlService/CloseSession", { sessionId });
+    await editor.write("SELECT 2 * n FROM numbers");
+    await editor.runLastLine();
+    await expect.poll(() => editor.cells()).toEqual([["42"]]);
+    await expect(page.getByText("The session had ended")).toBeVisible();
+  },
+);
 
 test("runs nothing after a syntax error, and waits for a bounded INSERT", { tag: "@long" }, async ({ page, weir }) => {
   const editor = await Editor.open(page);
@@ -190,7 +194,7 @@ test("runs nothing after a syntax error, and waits for a bounded INSERT", { tag:
   await expect.poll(() => editor.cells()).toEqual([["3"]]);
 });
 
-test("previews each unbounded INSERT, and writes nothing", async ({ page, weir }) => {
+test("previews each unbounded INSERT, and writes nothing", { tag: "@long" }, async ({ page, weir }) => {
   const editor = await Editor.open(page);
   await editor.run(`SET 'execution.checkpointing.interval' = '100 ms';
     CREATE TEMPORARY TABLE ticks (n INT) WITH ('connector' = 'datagen', 'rows-per-second' = '10');

@@ -40,7 +40,7 @@ test("shows the live rows of the starter example, and leaves no query running", 
   }
 });
 
-test("charts a running result as bars, and a result with times as lines", async ({ page }) => {
+test("charts a running result as bars, and a result with times as lines", { tag: "@long" }, async ({ page }) => {
   const editor = await Editor.open(page);
   const chart = page.getByRole("figure", { name: "Chart of the result" });
   await editor.button("Run").click();
@@ -61,7 +61,7 @@ test("charts a running result as bars, and a result with times as lines", async 
   await expect(chart).toHaveText("north1south–12:00:00");
 });
 
-test("shows and downloads values exactly", async ({ page }) => {
+test("shows and downloads values exactly", { tag: "@long" }, async ({ page }) => {
   const editor = await Editor.open(page);
   await editor.run(`SELECT 9007199254740993 AS big, CAST('12345678901234567890.10' AS DECIMAL(22, 2)) AS price,
     CAST(NULL AS STRING) AS absent, 'NULL' AS word, '' AS blank, TRUE AS flag, '${HTML}' AS \`<b>x</b>\``);
@@ -85,7 +85,7 @@ test("shows and downloads values exactly", async ({ page }) => {
   await expect(page.getByRole("dialog")).toContainText(HTML);
 });
 
-test("orders an updating result, and keeps only the latest rows of a large one", async ({ page }) => {
+test("orders an updating result, and keeps only the latest rows of a large one", { tag: "@long" }, async ({ page }) => {
   const editor = await Editor.open(page);
   await editor.run(`${sequence(12_000)}
     SELECT MOD(n, 7) AS k, SUM(n) AS total FROM numbers GROUP BY MOD(n, 7) ORDER BY total DESC LIMIT 3;
