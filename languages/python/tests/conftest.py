@@ -15,6 +15,11 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--shard", default="1/1", metavar="I/N", help="run every Nth test, starting with the Ith")
 
 
+def pytest_itemcollected(item: pytest.Function) -> None:
+    if item.get_closest_marker("long_variations") and any(item.callspec.indices.values()):
+        item.add_marker(pytest.mark.long)
+
+
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     index, count = map(int, config.getoption("--shard").split("/"))

@@ -57,21 +57,25 @@ def check(session: weir.Session, query: str, expected) -> None:
     assert collections.Counter(zip(*columns, strict=True)) == expected
 
 
+@pytest.mark.long
 def test_calls_nest_in_each_other_and_in_built_in_functions(sql):
     query = "SELECT id, twice(ABS(twice(x)) + 1), twice(20 + 1), twice(NULL), 'n' || CAST(twice(id) AS STRING) FROM events"
     check(sql, query, [(e.id, None if e.x is None else 2 * (abs(2 * e.x) + 1), 42, None, f"n{2 * e.id}") for e in EVENTS])
 
 
+@pytest.mark.long
 def test_where_guards_calls_and_calls_guard_casts(sql):
     query = "SELECT id, share(x), CAST(s AS INT) FROM events WHERE x <> 0 AND share(x) > 15 AND is_number(s) AND CAST(s AS INT) > 7"
     check(sql, query, [(e.id, 120 // e.x, 12) for e in KNOWN if e.x and 120 // e.x > 15 and e.s == "12"])
 
 
+@pytest.mark.long
 def test_an_outer_filter_guards_the_calls_of_a_view(sql):
     sql.sql("CREATE VIEW shares AS SELECT id, x, share(x) AS part FROM events")
     check(sql, "SELECT id, part + part FROM shares WHERE x <> 0 AND part < 60", [(e.id, 2 * (120 // e.x)) for e in KNOWN if e.x and 120 // e.x < 60])
 
 
+@pytest.mark.long
 def test_a_call_guards_the_columns_of_a_subquery_or_table(sql, tmp_path):
     numbers = [int(e.s) for e in EVENTS if e.s.isdigit()]
     query = "SELECT n + n, ok FROM (SELECT CAST(s AS INT) AS n, is_number(s) AS ok FROM events) WHERE ok AND n > 7"
@@ -125,6 +129,7 @@ def test_random_expressions(sql, seed):
     check(sql, query, [(e.id, *(value(e) for _, value in columns)) for e in EVENTS if e.id < 20 or (wanted(e) or 0) > 0])
 
 
+@pytest.mark.long
 def test_non_deterministic_values_are_computed_once(sql):
     query = "SELECT d - d, d BETWEEN 1 AND 6, CASE WHEN RAND() < 0.5 THEN twice(id) ELSE 2 * id END FROM (SELECT id, dice() AS d FROM events)"
     check(sql, query, [(0, True, 2 * e.id) for e in EVENTS])
@@ -141,6 +146,7 @@ def test_aggregation_and_retractions(sql):
     check(sql, query, collections.Counter(2 * total for total in totals.values() if total >= least).items())
 
 
+@pytest.mark.long
 def test_join_conditions(sql):
     query = "SELECT id, most FROM events e JOIN limits l ON twice(e.k) = l.k AND twice(x + most) > 0"
     check(sql, query, [(e.id, LIMITS[2 * e.k]) for e in KNOWN if 2 * e.k in LIMITS and e.x + LIMITS[2 * e.k] > 0])
@@ -148,6 +154,7 @@ def test_join_conditions(sql):
     check(sql, query, [(e.id, LIMITS[e.k] if LIMITS.get(e.k, 0) > 0 else None) for e in EVENTS])
 
 
+@pytest.mark.long
 def test_table_functions(sql):
     query = "SELECT id, w, twice(p) FROM events, LATERAL TABLE(words(UPPER(s))) AS t (w, p) WHERE k > 1 AND p <> 1"
     check(sql, query, [(e.id, word, 2 * place) for e in EVENTS if e.k > 1 for place, word in enumerate(e.s.upper().split()) if place != 1])
@@ -156,11 +163,13 @@ def test_table_functions(sql):
     check(sql, "SELECT * FROM TABLE(words('x y'))", [("x", 0), ("y", 1)])
 
 
+@pytest.mark.long
 def test_a_table_function_retracts_its_rows(sql):
     query = "SELECT k, word FROM (SELECT k, COUNT(*) AS n FROM events GROUP BY k), LATERAL TABLE(words('n ' || CAST(n AS STRING)))"
     check(sql, query, [(k, word) for k, n in collections.Counter(e.k for e in EVENTS).items() for word in ("n", str(n))])
 
 
+@pytest.mark.long
 def test_computed_columns_windows_and_over(sql):
     sql.sql("""CREATE TABLE ticks (doubled AS twice(n), n BIGINT, ts AS CAST(TO_TIMESTAMP_LTZ(n * 1000, 3) AS TIMESTAMP(3)), WATERMARK FOR ts AS ts)
         WITH ('connector' = 'datagen', 'fields.n.kind' = 'sequence', 'fields.n.start' = '0', 'fields.n.end' = '29')""")
@@ -200,6 +209,7 @@ def test_the_examples_of_the_manual():
         assert names["rows"].num_rows == 3
 
 
+@pytest.mark.long
 def test_filter_guards_the_argument_of_an_aggregate(sql):
     query = "SELECT k, SUM(share(x)) FILTER (WHERE x <> 0), COUNT(DISTINCT share(x)) FILTER (WHERE twice(x) > 0) FROM events GROUP BY k"
     groups = {k: [e.x for e in KNOWN if e.k == k and e.x] for k in range(5)}

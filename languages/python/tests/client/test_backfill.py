@@ -30,6 +30,7 @@ def wait_for_row(application: weir.Application, row: str) -> None:
     eventually(f"{row} is printed", lambda: any(row in line.message for line in application.logs()))
 
 
+@pytest.mark.long
 def test_a_refused_edit_is_backfilled(tmp_path: Path) -> None:
     (tmp_path / "input").mkdir()
     (tmp_path / "input" / "1.csv").write_text("100\n200\n400\n")

@@ -2,6 +2,7 @@
 
 import re
 
+import pytest
 from support import ENDLESS, eventually
 
 import weir
@@ -13,6 +14,7 @@ def holds_the_interpreter_lock(n):
     re.fullmatch("(a+)+b", "a" * 100)
 
 
+@pytest.mark.long
 def test_the_stack_of_a_hanging_function(session):
     session.register_function(weir.udf(holds_the_interpreter_lock, result_type="BIGINT", name="f"))
     job = session.sql(f"{ENDLESS}; {SINK}; INSERT INTO sink SELECT f(n) FROM ticks").job

@@ -66,6 +66,24 @@ except KeyboardInterrupt:
         client.communicate("\n")
 
 
+@pytest.mark.long_variations
+@pytest.mark.parametrize("ending", [signal.SIGINT, signal.SIGKILL])
+def test_an_insert_that_is_waited_for_ends_with_the_wait(service, remote, ending):
+    program = f"""
+import signal
+signal.signal(signal.SIGINT, signal.default_int_handler)
+session.sql("SET 'table.dml-sync' = 'true'; SET 'pipeline.name' = '{ending.name}'; CREATE TEMPORARY TABLE void (n INT) WITH ('connector' = 'blackhole')")
+try:
+    session.sql("INSERT INTO void SELECT n FROM ticks")
+except KeyboardInterrupt:
+    sys.stdin.read()
+"""
+    with start_client(program, service.address) as client:
+        (job,) = eventually("the job is submitted", lambda: [job for job in remote.jobs.list() if job.name == ending.name])
+        client.send_signal(ending)
+        eventually("the job is cancelled", lambda: state(remote, job.job_id) == "CANCELED")
+
+
 @pytest.mark.parametrize("embedded", [True, False])
 def test_the_session_ends_with_a_killed_parent_despite_a_fork(service, remote, embedded):
     program = """
@@ -86,6 +104,7 @@ sys.stdin.read()
     assert embedded or state(remote, job_id) == "CANCELED"
 
 
+@pytest.mark.long
 def test_the_exit_of_a_fork_leaves_the_session_alone():
     program = """
 stream = session.sql("SELECT n FROM ticks").changes(limit=2000)
@@ -121,6 +140,7 @@ def test_a_bounded_insert_returns_when_it_has_finished(session, tmp_path):
         session.sql("CREATE TABLE void (n INT) WITH ('connector' = 'blackhole'); INSERT INTO void SELECT CAST(s AS INT) FROM t")
 
 
+@pytest.mark.long
 def test_a_restart_does_not_repeat_rows_silently(tmp_path):
     with Service(tmp_path) as service, weir.connect(service.address, settings={"restart-strategy.type": "fixed-delay"}) as session:
         stream = session.sql(f"{ENDLESS}; SELECT n FROM ticks").changes()
@@ -129,6 +149,19 @@ def test_a_restart_does_not_repeat_rows_silently(tmp_path):
             process.kill()
         with pytest.raises(weir.JobError, match="restarted"):
             list(stream)
+
+
+def test_closing_reports_output_that_it_cannot_commit(tmp_path):
+    (tmp_path / "file").touch()
+    session = weir.connect()
+    session.sql(f"{ENDLESS}; CREATE TABLE void (n INT) WITH ('connector' = 'blackhole'); INSERT INTO void SELECT n FROM ticks")
+    session.sql("SET 'execution.checkpointing.savepoint-dir' = ?", [f"file://{tmp_path}/file/savepoints"])
+    with pytest.raises(weir.Error, match="may be incomplete"):
+        session.close()
+
+
+def test_only_the_owner_can_reach_the_socket(session):
+    assert session._sidecar.directory.stat().st_mode & 0o777 == 0o700
 
 
 def test_the_loss_of_the_process_is_reported(session):

@@ -39,6 +39,33 @@ def test_an_error_has_its_position_and_leaves_the_session_usable(session):
     assert session.jobs.get(failed.value.job_id).status().state == "FAILED"
 
 
+def test_a_script_ends_at_its_first_error_and_does_not_start_with_a_syntax_error(session):
+    with pytest.raises(weir.SqlError) as caught:
+        session.sql("CREATE VIEW a AS SELECT 1;\nSELECT nope;\nCREATE VIEW b AS SELECT 1")
+    assert (caught.value.code, caught.value.line, caught.value.column) == ("sql-unknown-name", 2, 8)
+    with pytest.raises(weir.SqlError) as caught:
+        session.sql("CREATE VIEW c AS SELECT 1;\nSELECT 1 +")
+    assert (caught.value.code, caught.value.line) == ("sql-syntax", 2)
+    assert rows(session.sql("SHOW VIEWS")) == [("a",)]
+    assert session.script("-- nothing") == []
+
+
+def test_a_query_keeps_its_plan_while_its_result_exists(session):
+    session.register_table("t", {"n": [1]})
+    first = session.sql("SELECT n FROM t")
+    session.register_table("t", {"n": [2]})
+    # More than a job manager's session may have open.
+    later = session.script("SELECT n + ? FROM t;" * 110, range(110))
+    assert (rows(first), rows(later[0]), rows(later[-1]), rows(first)) == ([(1,)], [(2,)], [(111,)], [(1,)])
+
+
+def test_a_result_of_many_pages_is_complete(session):
+    table = pa.table({"n": range(100_000), "s": [f"{n:040}" for n in range(100_000)]})
+    session.register_table("t", table)
+    assert session.sql("SELECT * FROM t").to_arrow() == table
+
+
+@pytest.mark.long_variations
 @pytest.mark.parametrize("parallelism", [1, 3])
 def test_final_rows_apply_updates_to_duplicates_nulls_and_nested_values(session, parallelism):
     generator = random.Random(1)

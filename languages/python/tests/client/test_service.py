@@ -1,8 +1,13 @@
 """Sessions on a service: the shared catalog, access, jobs and applications."""
 
+import contextlib
+import http.client
+import json
+import re
 import socket
 import subprocess
 
+import pyarrow as pa
 import pytest
 from support import ENDLESS, Service, eventually, rows
 
@@ -16,6 +21,23 @@ def test_sessions_share_the_catalog(service, remote):
         other.sql("DROP VIEW shared_answer")
     with pytest.raises(weir.SqlError, match="shared_answer"):
         remote.sql("SELECT n FROM shared_answer")
+
+
+def test_a_job_manager_returns_arrow_but_refuses_the_requests_of_a_local_session(service):
+    gateway = http.client.HTTPConnection(re.search(r"HTTP: +http://([^/\s]+)", service.log.read_text())[1])
+
+    def call(method, **request):
+        gateway.request("POST", f"/api/weir.v1.SqlService/{method}", json.dumps(request), {"Content-Type": "application/x-weir-json-arrow"})
+        response = gateway.getresponse()
+        return json.loads(response.readline()), response.read()
+
+    with contextlib.closing(gateway):
+        session = {"sessionId": call("OpenSession")[0]["sessionId"]}
+        assert call("ExecuteStatement", **session, script={"text": "SELECT 1"})[0]["code"] == "unimplemented"
+        call("ExecuteStatement", **session, statement="SHOW CURRENT DATABASE", requestId="r")
+        page, arrow = call("FetchResults", **session, operationId="r", waitMs=20_000, format="SQL_VALUE_FORMAT_ARROW")
+        assert "rows" not in page
+        assert pa.ipc.open_stream(arrow).read_all()[0].to_pylist() == ["default_database"]
 
 
 def create_certificates(directory):
@@ -70,6 +92,7 @@ def test_an_insert_outlives_its_session_and_can_be_managed(service, remote, tmp_
         remote.jobs.get("--version")
 
 
+@pytest.mark.long
 def test_an_application_goes_through_its_life_cycle(remote, tmp_path):
     script = tmp_path / "managed.sql"
     script.write_text(f"{ENDLESS}; CREATE TABLE void (n INT) WITH ('connector' = 'blackhole'); INSERT INTO void SELECT n FROM ticks")

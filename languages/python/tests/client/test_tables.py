@@ -34,6 +34,7 @@ COLUMNS = {
 }
 
 
+@pytest.mark.long_variations
 @pytest.mark.parametrize("where", ["session", "remote"])
 def test_arrow_types_survive_a_query(request, where):
     session = request.getfixturevalue(where)
@@ -78,6 +79,7 @@ def test_a_named_series_is_a_table(shared_session):
         assert rows(shared_session.sql("SELECT n FROM t")) == [(1,), (2,)]
 
 
+@pytest.mark.long
 def test_only_a_service_limits_the_size(session, remote):
     fits, too_large = ({"n": np.arange(count)} for count in (1_000_000, 1_100_000))
     with pytest.raises(weir.DataError, match="limit on a service is 8 MiB"):
@@ -87,6 +89,7 @@ def test_only_a_service_limits_the_size(session, remote):
         assert np.array_equal(target.sql("SELECT n FROM t").to_arrow()["n"], data["n"])
 
 
+@pytest.mark.long_variations
 @pytest.mark.parametrize("zone", [None, "UTC"])
 def test_windows_over_an_event_time_count_every_row(session, zone):
     seconds = np.random.default_rng(1).integers(0, 600, 30_000)

@@ -32,6 +32,7 @@ def labels(directory):
     return [row["label"] for row in committed(directory / "out")]
 
 
+@pytest.mark.long
 def test_run_ships_files_directories_and_archives(service, tmp_path):
     for path, source in (("lib/a.py", "A = 'a'"), ("package/__init__.py", "B = 'b'")):
         (tmp_path / path).parent.mkdir()
@@ -54,6 +55,7 @@ def test_sql_ships_files_relative_to_the_script(tmp_path):
     assert labels(tmp_path) == ["#0", "#1"]
 
 
+@pytest.mark.long
 def test_a_session_sees_an_edited_file(remote, tmp_path):
     module = tmp_path / "labels.py"
     module.write_text(FUNCTION.format(imports="", result="'text'"))
@@ -63,6 +65,7 @@ def test_a_session_sees_an_edited_file(remote, tmp_path):
     assert remote.sql("SELECT label(1) AS v").to_arrow().to_pylist() == [{"v": 2}]
 
 
+@pytest.mark.long
 def test_a_large_pickle_reaches_the_task_manager(remote):
     blob = os.urandom(1_000_000)
 
@@ -74,6 +77,7 @@ def test_a_large_pickle_reaches_the_task_manager(remote):
     assert remote.sql("SELECT byte_at(999999) AS v").to_arrow().to_pylist() == [{"v": blob[-1]}]
 
 
+@pytest.mark.long
 def test_an_application_installs_a_local_wheel_and_deletes_its_artifacts(service, tmp_path):
     write_wheel(tmp_path / "wheels", "weir_test_greeting", "WORD = 'hello'")
     (tmp_path / "requirements.txt").write_text("weir_test_greeting==1.0\n")
@@ -94,6 +98,7 @@ def test_an_application_installs_a_local_wheel_and_deletes_its_artifacts(service
     eventually("the artifacts are deleted", lambda: not versions.exists())
 
 
+@pytest.mark.long
 def test_a_failed_installation_fails_the_job_with_pips_message(service, tmp_path):
     (tmp_path / "requirements.txt").write_text("--no-index\nweir_test_absent\n")
     script = write_job(tmp_path, "", "''", "SET 'python.files' = 'labels.py';\nSET 'python.requirements' = 'requirements.txt';\n")
@@ -103,6 +108,7 @@ def test_a_failed_installation_fails_the_job_with_pips_message(service, tmp_path
     assert "No matching distribution found for weir" in failed.stderr
 
 
+@pytest.mark.long_variations
 @pytest.mark.parametrize(("files", "message"), [("absent.py", "absent.py does not exist"), ("job.sql", "labels"), ("s3://b/a.py,.", "only local files")])
 def test_missing_code_is_refused_on_the_client(service, tmp_path, files, message):
     script = write_job(tmp_path, "", "''", f"SET 'python.files' = '{files}';\n")

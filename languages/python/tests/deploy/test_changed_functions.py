@@ -1,5 +1,6 @@
 """A changed function must not meet state that its old results have built."""
 
+import pytest
 from deploy.files import feed, tables
 
 ALLOW = "execution.state-recovery.allow-changed-functions"
@@ -21,6 +22,7 @@ INSERT INTO histogram SELECT bucket(n), COUNT(*) FROM (SELECT COUNT(*) AS n FROM
 """
 
 
+@pytest.mark.long
 def test_only_a_changed_function_with_updating_input_is_refused(service, tmp_path):
     feed(tmp_path / "in", range(20))
     (tmp_path / "job.sql").write_text(tables(tmp_path, "unused INT", watch=True) + SCRIPT)

@@ -25,6 +25,7 @@ def execute(directory, *cells):
     return json.loads(subprocess.run(command, input=json.dumps(request), capture_output=True, text=True, check=True).stdout)
 
 
+@pytest.mark.long
 def test_the_application_gives_the_rows_of_the_notebook(service, tmp_path):
     feed(tmp_path / "in", range(1, 3))
     (tmp_path / "params.py").write_text("OFFSET = 7")
@@ -57,6 +58,7 @@ def test_the_application_gives_the_rows_of_the_notebook(service, tmp_path):
     service.run("app", "delete", "executed")
 
 
+@pytest.mark.long_variations
 @pytest.mark.parametrize(
     ("cells", "message"),
     [
@@ -86,16 +88,19 @@ def test_only_the_variables_that_a_function_names_are_stored(tmp_path):
     assert "hidden" not in answer["functions"]["source"]
 
 
+@pytest.mark.long
 def test_a_literal_name_is_not_taken_for_a_computed_one(tmp_path):
     (tmp_path / "h.py").write_text("import os\nfrom os import getenv\n# Reads environ.\ndef k():\n    return int(getenv('K')) if 'K' in os.environ else 1")
     assert execute(tmp_path, "%env OTHER=1\nimport h", function("h.k()"), INSERT)["functions"]
 
 
+@pytest.mark.long
 def test_waiting_for_an_insert_does_not_advise_skipping_it(tmp_path):
     error = execute(tmp_path, "import weir\nweir.connect().sql('INSERT INTO t VALUES (1)').job.wait()")["error"]
     assert "cell 1 uses the job of an INSERT" in error and "remove only that use" in error and "weir-skip" not in error
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("cell", [f"from lib import h\n{function('h.K')}", function("h.K").replace("return", "from lib import h\n    return")])
 def test_a_namespace_package_is_shipped(tmp_path, cell):
     (tmp_path / "lib").mkdir()
@@ -111,6 +116,7 @@ for key, value in {'table.local-time-zone': 'Asia/Tokyo', 'parallelism.default':
     assert script.splitlines() == ["SET 'table.local-time-zone' = 'Asia/Tokyo';", "SET 'parallelism.default' = '2';", "INSERT INTO t VALUES (1);"]
 
 
+@pytest.mark.long
 def test_reset_returns_to_the_settings_of_the_connection(tmp_path):
     connect = "import weir\nweir.notebook.use_session(weir.connect(parallelism=2))"
     script = execute(tmp_path, connect, "%%sql\nRESET;\nINSERT INTO t VALUES (1)")["script"]
@@ -138,6 +144,7 @@ def test_a_live_session_is_deployed(remote, session, tmp_path):
     application.delete()
 
 
+@pytest.mark.long
 def test_a_session_with_a_running_insert_is_refused(remote):
     remote.sql(f"{ENDLESS}; CREATE TEMPORARY TABLE nowhere (n INT) WITH ('connector' = 'blackhole')")
     job = remote.sql("INSERT INTO nowhere SELECT n FROM ticks").job

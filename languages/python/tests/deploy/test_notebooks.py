@@ -48,6 +48,7 @@ def write(directory, prefix):
     )
 
 
+@pytest.mark.long
 def test_output_is_exact_across_kills_a_rescale_and_a_new_function(tmp_path):
     batches = (range(start, start + BATCH) for start in range(0, 100 * BATCH, BATCH))
 
@@ -100,6 +101,7 @@ def test_a_notebook_with_only_sql_runs_from_an_application_file(service, tmp_pat
     service.run("app", "delete", "plain")
 
 
+@pytest.mark.long_variations
 @pytest.mark.parametrize(
     ("cells", "message"),
     [

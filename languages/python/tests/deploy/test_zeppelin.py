@@ -25,6 +25,7 @@ def write_note(directory, *paragraphs):
     return path
 
 
+@pytest.mark.long
 def test_a_note_becomes_a_notebook(tmp_path):
     note = tmp_path / "orders.zpln"
     note.write_bytes(codecs.BOM_UTF8 + NOTE.read_bytes())
@@ -61,6 +62,7 @@ def test_an_imported_note_runs_in_jupyter(tmp_path):
     assert "has finished" in "".join(output.get("text", "") for output in notebook.cells[-1].outputs)
 
 
+@pytest.mark.long
 def test_a_note_and_its_notebook_run_as_the_same_application(service, tmp_path):
     assert "warning: paragraph 4: dropped the options parallelism" in service.run("app", "deploy", NOTE, "--name=note").stderr
     eventually("the rows are printed", lambda: all(f"café {number}" in service.run("app", "logs", "note").stdout for number in (1, 2, 3)))
@@ -119,6 +121,7 @@ def test_an_unconverted_use_of_the_environment_is_refused(tmp_path, paragraph):
     assert convert(write_note(tmp_path, {"text": paragraph, "config": {"enabled": False}}, INSERT))["script"]
 
 
+@pytest.mark.long
 def test_a_note_with_computed_sql_and_an_aggregate_function_is_executed(service, tmp_path):
     feed(tmp_path / "in", range(4))
     python = """%flink.pyflink

@@ -93,7 +93,8 @@ def test_an_accumulator_must_be_picklable():
         Codec(None).dumps([threading.Lock()])
 
 
-@pytest.mark.parametrize("is_real", [False, pytest.param(True, marks=pytest.mark.long)])
+@pytest.mark.long
+@pytest.mark.parametrize("is_real", [False, True])
 def test_rows_and_views_load_with_and_without_pyflink(is_real):
     other, stored = pyflink_python() if is_real else sys.executable, b""
     for count, python in enumerate([other, sys.executable, other]):

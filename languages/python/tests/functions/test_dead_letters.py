@@ -46,17 +46,20 @@ def run(session, directory, query, computed=""):
     return [row["v"] for row in read(directory / "results")]
 
 
+@pytest.mark.long_variations
 @pytest.mark.parametrize(("function", "options"), [(plain, {}), (vectorized, {"mode": "arrow"}), (awaited, {})])
 def test_scalar_functions(session, tmp_path, function, options):
     session.register_function(weir.udf(function, result_type="INT NOT NULL", name="f", **options))
     assert run(session, tmp_path, "SELECT CASE WHEN n <> 1 THEN f(n) ELSE n END FROM numbers") == GOOD
 
 
+@pytest.mark.long
 def test_a_failed_row_of_a_table_function_has_no_output(session, tmp_path):
     session.register_function(weir.udtf(twice, result_type="INT", name="f"))
     assert run(session, tmp_path, "SELECT v FROM numbers LEFT JOIN LATERAL TABLE(f(n)) AS t(v) ON TRUE") == [1, 1, 2, 2, None, 5, 5]
 
 
+@pytest.mark.long
 def test_a_function_on_which_the_watermark_depends(session, tmp_path):
     session.register_function(weir.udf(plain, result_type="INT", name="f"))
     computed = ", ts AS TO_TIMESTAMP_LTZ(f(n), 0), WATERMARK FOR ts AS ts"
@@ -91,11 +94,13 @@ def aggregated(session, directory, query):
     return [change["after"] for change in read(directory / "results")][-1:], len(letters)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("condition", "last"), [("TRUE", [{"v": sum(GOOD), "c": len(GOOD)}]), ("MOD(n, 3) = 0", [{"v": None, "c": 0}])])
 def test_no_aggregate_counts_a_row_for_which_one_raises(session, tmp_path, condition, last):
     assert aggregated(session, tmp_path, f"SELECT f(n), COUNT(*) FROM numbers WHERE {condition}") == (last, len(BAD))
 
 
+@pytest.mark.long
 def test_a_window_in_which_an_aggregate_raises_is_one_letter(session, tmp_path):
     query = "SELECT f(n), COUNT(*) FROM TABLE(TUMBLE(TABLE numbers, DESCRIPTOR(ts), INTERVAL '2' SECOND)) GROUP BY window_start, window_end"
     assert aggregated(session, tmp_path, query) == ([{"v": 9, "c": 2}], 3)
@@ -132,6 +137,7 @@ GROUPED = "SELECT f(n) FROM numbers GROUP BY n"
 OUTER = "SELECT DISTINCT COALESCE(v, -1) FROM numbers LEFT JOIN LATERAL TABLE(f(n)) AS t(v) ON TRUE"
 
 
+@pytest.mark.long_variations
 @pytest.mark.parametrize(
     ("function", "query", "reason"),
     [

@@ -38,6 +38,7 @@ def grows(n):
     time.sleep(600)
 
 
+@pytest.mark.long
 def test_faults_fail_only_their_own_job(session):
     session.register_function(weir.udf(lambda n: os.getpid(), result_type="INT", name="pid"))
     session.sql(ENDLESS)
@@ -70,6 +71,7 @@ def test_a_slow_batch_that_makes_progress_is_no_hang(session):
     assert rows(session.sql("SELECT SUM(f(n)) FROM numbers")) == [(4950,)]
 
 
+@pytest.mark.long
 def test_waiting_for_the_worker_counts_as_busy(session):
     session.register_function(weir.udf(lambda n: time.sleep(0.001) or n, result_type="INT", name="f"))
     job = session.sql(f"{ENDLESS}; CREATE TEMPORARY TABLE nowhere (n INT) WITH ('connector' = 'blackhole'); INSERT INTO nowhere SELECT f(n) FROM ticks").job
@@ -102,6 +104,7 @@ def test_a_busy_worker_dies_with_its_task_manager(session, tmp_path):
         list(stream)
 
 
+@pytest.mark.long
 def test_a_row_function_does_not_pay_for_importing_pandas(session):
     @weir.udf(result_type="STRING")
     def uses_pandas_late(text):
@@ -137,7 +140,8 @@ def committed(directory: Path) -> list[str]:
     return [line for path in files for line in path.read_text().splitlines()]
 
 
-@pytest.mark.parametrize("unaligned", [False, pytest.param(True, marks=pytest.mark.long)])
+@pytest.mark.long
+@pytest.mark.parametrize("unaligned", [False, True])
 def test_output_is_exact_across_a_killed_worker_and_a_rescale(service, remote, tmp_path, unaligned):
     output, release = tmp_path / "output", tmp_path / "release"
     # The service is shared with other tests.

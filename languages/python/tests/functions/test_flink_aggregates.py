@@ -75,6 +75,7 @@ def job(directory, mode="streaming"):
     ]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("mode", CASES)
 def test_on_weir(tmp_path, mode):
     cases = CASES[mode] | (FURTHER_CASES if mode == "streaming" else {})
@@ -93,6 +94,7 @@ def test_on_weir_with_the_real_package(tmp_path, monkeypatch):
     assert on_weir(*job(tmp_path), CASES["streaming"]) == CASES["streaming"]
 
 
+@pytest.mark.long
 def test_an_updating_input_needs_retract(tmp_path):
     (tmp_path / "changes").write_text('{"op": "c", "after": {"s": 1}}\n{"op": "u", "before": {"s": 1}, "after": {"s": 2}}\n')
     table = f"CREATE TABLE t (s INT) WITH ('connector' = 'filesystem', 'path' = '{tmp_path}/changes', 'format' = 'debezium-json')"
@@ -101,12 +103,14 @@ def test_an_updating_input_needs_retract(tmp_path):
         on_weir(*job(tmp_path), [f"{table}; SELECT p_seen(s) FROM t"])
 
 
+@pytest.mark.long
 def test_a_call_in_the_watermark_expression_is_refused(tmp_path):
     table = "CREATE TABLE t (s INT, ts TIMESTAMP(3), WATERMARK FOR ts AS p_moment(s)) WITH ('connector' = 'datagen', 'number-of-rows' = '1')"
     with pytest.raises(weir.SqlError, match="'p_moment'.*WATERMARK"):
         on_weir(*job(tmp_path), [f"{table}; SELECT * FROM t"])
 
 
+@pytest.mark.long
 def test_the_example_of_the_manual():
     [example] = re.findall(r"```python\n(.*?)```", (REPOSITORY / "docs/python/aggregates.md").read_text(), re.DOTALL)
     subprocess.run([sys.executable, "-c", example], check=True, timeout=180)

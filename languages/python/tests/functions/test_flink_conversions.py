@@ -86,6 +86,7 @@ def job(tmp_path):
     return settings, [table] + [f"CREATE TEMPORARY SYSTEM FUNCTION p_{name} AS 'probes.{name}' LANGUAGE PYTHON" for name in NAMES]
 
 
+@pytest.mark.long
 def test_on_weir(job):
     # PyFlink accepts only a Series as the result.
     cases = CASES | {"SELECT p_bare_level(x) FROM numbers": ["high", "low"]}

@@ -10,6 +10,7 @@ import weir
 LIMITED = ["--conf=taskmanager.memory_limit_bytes=768mb", "--conf=taskmanager.memory_bytes=64mb", "--conf=provisioner.max_task_managers=1"]
 
 
+@pytest.mark.long
 def test_jobs_stay_within_the_memory_limit(tmp_path):
     def grows(n):
         hoard = [b"x" * (10 << 20) for _ in range(80)]

@@ -15,6 +15,7 @@ def numbers(session: weir.Session, count: int) -> None:
         'connector' = 'datagen', 'rows-per-second' = '1000000', 'fields.n.kind' = 'sequence', 'fields.n.start' = '0', 'fields.n.end' = '{count - 1}')""")
 
 
+@pytest.mark.long
 def test_order_is_kept_and_watermarks_wait_for_their_rows(session):
     numbers(session, 100_000)
 
@@ -76,6 +77,7 @@ def test_async_calls_overlap_up_to_their_limit_and_keep_order(session):
     assert max(it["running"] for it in results) == 7
 
 
+@pytest.mark.long
 def test_invalid_results_and_timeouts_name_the_function(session):
     async def stuck(n):
         await asyncio.sleep(600)

@@ -123,6 +123,7 @@ def test_accumulators_are_exact_across_a_killed_worker_and_a_rescale(remote, tmp
     job.cancel()
 
 
+@pytest.mark.long
 def test_event_time_is_exact_across_a_killed_worker_and_a_rescale(remote, tmp_path):
     declare(remote, tmp_path, sequence(10**9, 1000))
     remote.sql("SET 'table.dml-sync' = 'false'")
@@ -153,6 +154,7 @@ def test_a_changed_function_or_shipped_file_is_refused(remote, tmp_path):
     job.cancel()
 
 
+@pytest.mark.long
 def test_an_edit_can_add_a_function_to_a_window_but_not_change_unkeyed_updates(remote, tmp_path):
     declare(remote, tmp_path)
     feed(tmp_path / "in", range(20))
@@ -172,6 +174,7 @@ def test_an_edit_can_add_a_function_to_a_window_but_not_change_unkeyed_updates(r
     job.cancel()
 
 
+@pytest.mark.long
 def test_a_compiled_plan_has_the_functions(session, tmp_path):
     declare(session, tmp_path, sequence(300, 10_000))
     session.sql(f"COMPILE PLAN '{tmp_path}/plan.json' FOR STATEMENT SET BEGIN {GROUPS}; {WINDOWS}; END")

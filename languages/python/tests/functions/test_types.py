@@ -78,6 +78,7 @@ def source(session: weir.Session) -> None:
     session.sql(f"CREATE TEMPORARY VIEW samples AS SELECT {columns} FROM (VALUES (1), (2)) AS t(n)")
 
 
+@pytest.mark.long_variations
 @pytest.mark.parametrize("mode", ["row", "arrow", "pandas", "async"])
 def test_every_type_survives_a_round_trip(session, mode):
     source(session)
@@ -90,6 +91,7 @@ def test_every_type_survives_a_round_trip(session, mode):
     assert rows(session.sql(f"SELECT {after} FROM samples")) == expected
 
 
+@pytest.mark.long
 def test_a_table_function_gets_the_documented_python_values_and_returns_them(session):
     source(session)
     expected = [value for _, _, value in CASES]
@@ -107,6 +109,7 @@ def test_a_table_function_gets_the_documented_python_values_and_returns_them(ses
     assert rows(result) == [(False,) * len(CASES)] * 2
 
 
+@pytest.mark.long
 def test_a_multiset_survives_a_round_trip(session):
     session.register_function(weir.udf(lambda counts: counts + counts, result_type="MULTISET<STRING>", name="twice"))
     result = session.sql("SELECT twice(COLLECT(s))['a'] AS n FROM (VALUES ('a'), ('b'), ('a')) AS t(s)")

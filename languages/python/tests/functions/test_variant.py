@@ -15,6 +15,7 @@ def values(session: weir.Session, query: str) -> list[object]:
     return list(session.sql(query).to_arrow().column(0).to_pylist())
 
 
+@pytest.mark.long_variations
 @pytest.mark.parametrize("mode", ["row", "arrow", "pandas"])
 def test_values_survive_a_round_trip(session: weir.Session, mode: str) -> None:
     session.register_function(weir.udf(lambda value: value, result_type="VARIANT", mode=mode), "same")
@@ -25,6 +26,7 @@ def test_values_survive_a_round_trip(session: weir.Session, mode: str) -> None:
     assert values(session, f"SELECT same_array(ARRAY[PARSE_JSON(s)]) FROM {texts}") == [[text] for text in expected]
 
 
+@pytest.mark.long
 def test_a_function_gets_python_values_and_its_result_is_normalized(session: weir.Session) -> None:
     @weir.udf(result_type="VARIANT")
     def rebuild(value: object) -> object:
@@ -35,12 +37,14 @@ def test_a_function_gets_python_values_and_its_result_is_normalized(session: wei
     assert values(session, f"SELECT rebuild(PARSE_JSON('{DOCUMENT}'))") == ['{"y":1.0E20,"z":[true,1.5]}']
 
 
+@pytest.mark.long
 def test_a_table_function_yields_objects_and_arrays(session: weir.Session) -> None:
     session.register_function(weir.udtf(lambda items: iter(items), result_types=["VARIANT"]), "each_of")
     query = """SELECT item FROM (VALUES ('[{"a": 1}, [2], 3]')) AS t(s), LATERAL TABLE(each_of(PARSE_JSON(s))) AS u(item)"""
     assert values(session, query) == ['{"a":1}', "[2]", "3"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("result", "mode"), [({1: 2}, "row"), ([float("nan")], "row"), (b"", "row"), (pa.array(["{"]), "arrow")])
 def test_a_result_that_is_not_json_is_rejected(session: weir.Session, result: object, mode: str) -> None:
     session.register_function(weir.udf(lambda _: result, result_type="VARIANT", mode=mode), "wrong")

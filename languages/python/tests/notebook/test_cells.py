@@ -103,6 +103,7 @@ def test_a_redefined_function_is_used_and_the_result_is_stored(kernel):
         assert kernel.run("print(set(df.m // df.n))") == f"{{{factor}}}"
 
 
+@pytest.mark.long
 def test_a_deleted_function_is_dropped_unless_it_was_registered_explicitly(kernel):
     define, query = "@weir.udf\ndef upper(text: str) -> str:\n    return 'mine'", "%%sql\nSELECT upper('a') AS u"
     kernel.run(define)
@@ -126,12 +127,14 @@ def test_running_a_cell_again_or_deleting_it_cancels_its_job(kernel, remote):
     wait_until_cancelled(remote, second)
 
 
+@pytest.mark.long
 def test_a_failure_appears_in_the_widget(kernel):
     kernel.run("%%sql\nSELECT CAST('<b>' || CAST(n AS STRING) AS INT) FROM ticks", cellId="failing")
     shown = eventually("the job fails", lambda: "Failed" in (text := kernel.widgets()) and text)
     assert "&lt;b&gt;" in shown and "<b>" not in shown
 
 
+@pytest.mark.long
 def test_restarting_the_kernel_cancels_its_queries(service, remote, tmp_path):
     kernel = Kernel(service.address, tmp_path)
     try:
@@ -155,6 +158,7 @@ def test_an_edited_cell_replaces_its_temporary_tables_and_views(kernel, tmp_path
     assert "line 3, column 35" in kernel.run("%%sql\nSHOW VIEWS;\nCREATE TEMPORARY VIEW v AS SELECT missing FROM ticks")
 
 
+@pytest.mark.long
 def test_a_cell_that_fails_after_its_insert_still_replaces_the_job(kernel, remote):
     insert = "%%sql\nCREATE TEMPORARY TABLE once (n INT) WITH ('connector' = 'blackhole'); INSERT INTO once SELECT * FROM ticks"
     assert "missing" in kernel.run(f"{insert}; SELECT missing FROM ticks", cellId="half")
@@ -165,6 +169,7 @@ def test_a_cell_that_fails_after_its_insert_still_replaces_the_job(kernel, remot
     kernel.run("pass", deletedCells=["half"])
 
 
+@pytest.mark.long
 def test_a_restarting_insert_shows_why(kernel, tmp_path):
     (tmp_path / "file").write_text("")
     sink = f"CREATE TEMPORARY TABLE blocked (n INT) WITH ('connector' = 'filesystem', 'path' = '{tmp_path}/file/rows', 'format' = 'csv')"
@@ -173,6 +178,7 @@ def test_a_restarting_insert_shows_why(kernel, tmp_path):
     kernel.run("pass", deletedCells=["restarting"])
 
 
+@pytest.mark.long
 def test_after_a_restart_a_cell_replaces_its_job_and_another_cell_names_it(service, remote, tmp_path):
     insert = "%%sql\nCREATE TEMPORARY TABLE kept (n INT) WITH ('connector' = 'blackhole'); INSERT INTO kept SELECT * FROM ticks"
     jobs, outputs = [], []
@@ -193,6 +199,7 @@ def test_after_a_restart_a_cell_replaces_its_job_and_another_cell_names_it(servi
     remote.jobs.get(jobs[1]).cancel()
 
 
+@pytest.mark.long
 def test_a_live_notebook_deploys_the_last_run_of_each_cell(service, remote, tmp_path):
     kernel = Kernel(service.address, tmp_path)
     try:
@@ -210,6 +217,7 @@ def test_a_live_notebook_deploys_the_last_run_of_each_cell(service, remote, tmp_
     remote.sql("DROP TABLE live_shown")
 
 
+@pytest.mark.long
 def test_the_guide_leads_to_an_application(service, remote, tmp_path):
     *cells, commands, expected = re.findall(r"```\w+\n(.*?)```", (REPOSITORY / "docs/guides/notebook-to-application.md").read_text(), re.DOTALL)
     saved = [nbformat.v4.new_code_cell(cell, id=str(number)) for number, cell in enumerate(cells)]

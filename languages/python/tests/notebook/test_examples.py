@@ -46,11 +46,13 @@ def kinesis(tmp_path):
     subprocess.run([script, "remove"], env=environment, check=True)
 
 
+@pytest.mark.long
 def test_getting_started(tmp_path):
     check = "print(len(sample), sample.amount.min() >= 30, ((sample.category == 'large') == (sample.amount >= 70)).all())"
     assert run("getting-started.ipynb", tmp_path, LIVE_OUTPUTS, check) == ["3", "20 True True"]
 
 
+@pytest.mark.long
 def test_kinesis(tmp_path, kinesis):
     routes = ["/users/{id}", "/orders/{id}", "/products/{id}"]
     expected = [[n, routes[n % 3], n * 37 % 1000] for n in range(1, 201) if n * 37 % 1000 >= 900]
@@ -59,6 +61,7 @@ def test_kinesis(tmp_path, kinesis):
     assert (printed[0], printed[2]) == ("3", str(expected))
 
 
+@pytest.mark.long
 def test_the_kinesis_notebook_can_be_deployed(tmp_path, monkeypatch):
     monkeypatch.setenv("AWS_ENDPOINT_URL", "http://127.0.0.1:1")
     with Service(tmp_path) as service:

@@ -178,6 +178,7 @@ def test_after_a_kernel_restart_no_widget_claims_to_be_running(tmp_path, page, s
             job.cancel()
 
 
+@pytest.mark.long
 def test_a_running_service_is_used_and_left_running(tmp_path, service, remote):
     with studio(tmp_path, f"--conf=jobmanager.bind={service.address}") as (_, _, _, address):
         assert address == service.address
