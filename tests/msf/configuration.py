@@ -21,7 +21,7 @@ def settings_are_returned_exactly():
     simple = {
         "ApplicationSnapshotConfiguration": {"SnapshotsEnabled": False, "SnapshotMode": "APPLICATION_SNAPSHOTS_LEGACY"},
         "ApplicationSystemRollbackConfiguration": {"RollbackEnabled": True},
-        "ApplicationEncryptionConfiguration": {"KeyType": "CUSTOMER_MANAGED_KEY", "KeyId": "alias/flink"},
+        "ApplicationEncryptionConfiguration": {"KeyType": "AWS_OWNED_KEY"},
     }
     text, groups = "-- <b>é</b>\r\nnot SQL yet", h.properties(topic="a b")
     given = {"FlinkApplicationConfiguration": flink, "ApplicationCodeConfiguration": h.text_code(text), "EnvironmentProperties": groups}

@@ -77,6 +77,8 @@ assert_continues("green")
 
 location = {"BucketARN": h.BUCKET_ARN, "KeyPrefix": "exports/blue"}
 destination = {"DestinationType": "S3", "ExportRoleArn": h.ROLE, "DestinationS3PrefixLocation": location}
+encryption = {"DestinationEncryptionConfiguration": {"KeyType": "CUSTOMER_MANAGED_KEY", "KeyId": "alias/flink"}}
+refused("UnsupportedOperationException", "s3.encryption_key", api.export_snapshot, **SNAPSHOT, ExportDestinationConfiguration={**destination, **encryption})
 exported = finish(api.export_snapshot(**SNAPSHOT, ExportDestinationConfiguration=destination))
 prefix = f"exports/blue/{exported['SnapshotOperationId']}"
 expect(exported["SnapshotDestinationLocationDescription"]["S3PrefixLocation"], {**location, "ExportedPrefix": prefix})

@@ -56,6 +56,7 @@ pub(crate) const KINESIS: &[OptionClass] = &[
     ),
     OptionClass::operational(&[
         "sink.aggregation.*",
+        "sink.preserve-order",
         "sink.producer.*",
         "sink.record.max-size",
         "source.efo.*",

@@ -174,9 +174,8 @@ impl Discovery {
                 next_offset: start.0,
                 stop_offset,
                 leader_epoch: start.1,
-                topic_id: None,
                 cluster_id: cluster_id.cloned(),
-                limit: None,
+                ..Split::default()
             }),
         );
         splits.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));

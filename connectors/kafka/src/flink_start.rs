@@ -56,9 +56,7 @@ mod tests {
             next_offset,
             stop_offset: i64::MAX,
             leader_epoch: Some(3),
-            topic_id: None,
-            cluster_id: None,
-            limit: None,
+            ..Split::default()
         };
         let splits = [split("b", 0, 9), split("a", 1, 300), split("a", 0, 42)];
         let items = splits

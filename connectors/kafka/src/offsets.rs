@@ -36,7 +36,7 @@ pub fn start(
     let given = match &options.start {
         Start::Earliest => return at(consumer, partitions, Offset::Beginning),
         Start::Latest => return at(consumer, partitions, latest),
-        Start::Timestamp(ms) => return at(consumer, partitions, Offset::Offset(*ms)),
+        Start::Timestamp(ms) => return since(consumer, partitions, *ms),
         Start::Group => None,
         Start::Offsets(offsets) => Some(offsets),
     };
@@ -68,6 +68,20 @@ pub fn start(
             .collect())
     })?;
     Ok(positions.into_iter().flatten().collect())
+}
+
+/// Only an older record proves that none since `ms` was deleted. Without one, the position is the last deleted offset, which is a gap.
+fn since(consumer: &Consumer, partitions: &[Partition], ms: i64) -> Result<Vec<Position>> {
+    let found = at(consumer, partitions, Offset::Offset(ms))?;
+    let oldest = at(consumer, partitions, Offset::Beginning)?;
+    let positions = found.into_iter().zip(oldest).map(|(found, (oldest, _))| {
+        if oldest > 0 && found.0 == oldest {
+            (oldest - 1, None)
+        } else {
+            found
+        }
+    });
+    Ok(positions.collect())
 }
 
 /// Looks up the positions that are still unknown.

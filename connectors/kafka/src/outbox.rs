@@ -18,6 +18,8 @@ pub enum Fetched {
     Splits(Vec<Split>),
     /// No split will be added after the first discovery.
     NoMoreSplits,
+    /// This topic is gone, and none of its records is missed or the gap is accepted.
+    Deleted(String),
     Records(Box<RawRecords>),
     /// The new state of a split that has changed without a record, or has reached its end.
     Moved(u32, Split),
@@ -68,7 +70,7 @@ impl Outbox {
             Fetched::Records(part) => part.split == split,
             Fetched::Moved(moved, _) => *moved == split,
             Fetched::Quiet { splits, .. } => splits.contains(&split),
-            Fetched::Splits(_) | Fetched::NoMoreSplits => true,
+            Fetched::Splits(_) | Fetched::NoMoreSplits | Fetched::Deleted(_) => true,
         });
         if let Some(Fetched::Records(part)) = last {
             fill(part, &mut records);

@@ -1,7 +1,10 @@
 //! Tracks how far each partition is fetched, and turns librdkafka's messages into parts for the reader.
 
+mod deleted;
 mod limits;
 pub mod quiet;
+#[cfg(test)]
+mod tests;
 mod turns;
 
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -66,6 +69,8 @@ struct Progress {
     measured_offset: Option<i64>,
     /// The last listing of the topics did not have the partition.
     is_missing: bool,
+    /// Since when that is so, and the end that was known until then.
+    missing_since: Option<(Instant, i64)>,
     /// The position comes from the table's options, and no record was read yet.
     is_configured: bool,
     /// Since when the log has ended before the limit of a replay.
@@ -90,8 +95,7 @@ pub struct Partitions {
     /// Set in a replay, where it overrides `policy`.
     missing_input: Option<MissingInput>,
     starts_as_configured: bool,
-    /// The table may start at the oldest record, whichever that is.
-    starts_at_oldest: bool,
+    start: Start,
     only_committed: bool,
     has_registry: bool,
     /// The period that each partition starts with.
@@ -121,7 +125,7 @@ impl Partitions {
             policy,
             missing_input: replay.map(|replay| replay.missing_input),
             starts_as_configured: replay.is_none_or(Replay::is_configured),
-            starts_at_oldest: matches!(options.start, Start::Earliest | Start::Timestamp(_)),
+            start: options.start.clone(),
             only_committed: options.only_committed,
             has_registry,
             quiet,
@@ -130,7 +134,12 @@ impl Partitions {
         }
     }
 
-    pub fn add(&mut self, splits: Vec<Split>, restored: &Restored) -> Result<()> {
+    pub fn add(&mut self, mut splits: Vec<Split>, restored: &Restored) -> Result<()> {
+        if self.missing_input.is_none() {
+            for split in &mut splits {
+                split.is_watched = self.allows_deleted_topics;
+            }
+        }
         self.outbox.push(Fetched::Splits(splits.clone()));
         for split in splits {
             let number = self.all.len();
@@ -139,12 +148,13 @@ impl Partitions {
             let is_configured = self.starts_as_configured
                 && restored.split(&split.topic, split.partition).is_none();
             self.all.push(Progress {
-                is_new: is_configured && self.starts_at_oldest,
+                is_new: is_configured && matches!(self.start, Start::Earliest),
                 is_at_start: true,
                 measured_offset: None,
                 is_configured,
                 short_since: None,
                 is_missing: false,
+                missing_since: None,
                 split,
                 state: State::Pending,
                 reset_to: None,
@@ -242,7 +252,7 @@ impl Partitions {
                 }
                 State::Pending => starting.push((
                     &*split,
-                    reset_to.unwrap_or(Offset::Offset(split.next_offset)),
+                    reset_to.unwrap_or(Offset::Offset(split.start_offset())),
                 )),
             }
             *state = State::Fetching;
@@ -283,10 +293,13 @@ impl Partitions {
             split,
             end,
             is_missing,
+            missing_since,
             ..
         } in &mut self.all
         {
             *is_missing = !split.is_at_end() && !split.exists_in(topics);
+            let first = missing_since.unwrap_or_else(|| (Instant::now(), end.unwrap_or(i64::MAX)));
+            *missing_since = is_missing.then_some(first);
             if *is_missing {
                 // It has no backlog any more, so it can become idle.
                 *end = Some(split.next_offset);
@@ -351,7 +364,7 @@ impl Partitions {
     fn seek(&mut self, number: usize, (offset, leader_epoch): Position) {
         let progress = &mut self.all[number];
         progress.split.next_offset = offset.min(progress.split.end_offset());
-        progress.split.leader_epoch = leader_epoch;
+        (progress.split.leader_epoch, progress.split.passed) = (leader_epoch, 0);
         progress.state = State::Pending;
         progress.end = None;
         progress.reset_to = None;
@@ -417,11 +430,12 @@ impl Partitions {
                 usize::try_from(following).unwrap_or(0),
             );
             (split.next_offset, split.leader_epoch) = (last.offset() + 1, last.leader_epoch());
+            split.passed = 0;
             self.is_established |= !self.has_registry;
         }
         // The stop offset can follow a transaction marker or a compacted gap.
         if records.len() < run.len() {
-            split.next_offset = split.end_offset();
+            split.pass_to(split.end_offset());
         }
         if split.is_at_end() {
             self.report(number);
@@ -446,9 +460,7 @@ impl Partitions {
                 (progress.end, progress.is_caught_up) = (Some(offset), self.only_committed);
                 progress.is_at_start = false;
                 if offset != split.next_offset {
-                    split.next_offset = offset.min(split.end_offset());
-                    // The markers and aborted records that were passed can be of a later epoch.
-                    split.leader_epoch = None;
+                    split.pass_to(offset);
                     self.report(number);
                 }
             }
@@ -501,6 +513,11 @@ impl Partitions {
             is_at_start,
             ..
         } = &mut self.all[number];
+        // Only offsets without a record to read may be gone.
+        if split.start_offset() < split.next_offset {
+            (*state, split.leader_epoch) = (State::Pending, None);
+            return Ok(());
+        }
         let to = match self.missing_input {
             Some(missing_input) if !*is_configured => {
                 let cause = format!("offset {} has expired or was deleted", split.next_offset);
@@ -508,6 +525,10 @@ impl Partitions {
                 Offset::Beginning
             }
             _ if *is_new => Offset::Beginning,
+            _ if *is_configured && matches!(self.start, Start::Timestamp(_)) => {
+                self.policy.before_oldest(split, *is_at_start)?;
+                Offset::Beginning
+            }
             _ => self.policy.out_of_range(split, *is_at_start)?,
         };
         tracing::warn!(

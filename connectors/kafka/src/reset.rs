@@ -13,6 +13,9 @@ use super::restored::Restored;
 use super::skipped_records::parse_split;
 use super::split::Split;
 
+/// In place of the topic ID, in the gap of a topic that is gone.
+const DELETED: &str = "deleted";
+
 /// The rule of one table.
 #[derive(Debug, Clone)]
 pub struct ResetPolicy {
@@ -39,9 +42,12 @@ impl ResetPolicy {
             parse_split(gap.split).is_some_and(|(topic, partition)| {
                 options.topics.contains(topic)
                     && restored.split(topic, partition).is_none_or(|split| {
-                        split.next_offset <= gap.position
-                            && (may_have_moved
-                                || split.topic_id.as_ref().is_none_or(|id| id == gap.log))
+                        let is_of_log = if gap.log == DELETED {
+                            split.is_watched
+                        } else {
+                            may_have_moved || split.topic_id.as_ref().is_none_or(|id| id == gap.log)
+                        };
+                        split.next_offset <= gap.position && is_of_log
                     })
             })
         };
@@ -61,6 +67,22 @@ impl ResetPolicy {
         let cause = "records were deleted before they were read, or the offset is beyond the end";
         self.check(split, is_at_start, cause)?;
         Ok(self.automatic.unwrap_or(Offset::Beginning))
+    }
+
+    /// Checks that reading may begin at the oldest record, which is not older than the table's start time.
+    pub fn before_oldest(&self, split: &Split, is_at_start: bool) -> Result<()> {
+        let cause = "no record before 'scan.startup.timestamp-millis' is left, so later ones may have been deleted too";
+        self.check(split, is_at_start, cause)
+    }
+
+    /// Checks that the job may go on without the rest of a topic that is gone.
+    pub fn deleted(&self, split: &Split, is_at_start: bool) -> Result<()> {
+        let gone = Split {
+            topic_id: Some(DELETED.to_owned()),
+            ..split.clone()
+        };
+        let cause = "the topic was deleted, and may have had records that were not read";
+        self.check(&gone, is_at_start, cause)
     }
 
     /// Checks that a recreated topic may be read from its beginning.

@@ -183,6 +183,12 @@ impl KafkaSource {
                 self.splits.extend(splits);
             }
             Fetched::NoMoreSplits => self.no_more_splits = true,
+            Fetched::Deleted(topic) => {
+                let splits = self.splits.iter_mut().chain(&mut self.restored.splits);
+                for split in splits.filter(|split| split.topic == topic) {
+                    split.is_watched = false;
+                }
+            }
             Fetched::Records(records) => {
                 let split = self
                     .splits
@@ -289,6 +295,7 @@ impl KafkaSource {
             && let Some(position) = records.position_after(last)
         {
             (state.next_offset, state.leader_epoch) = position;
+            state.passed = 0;
         }
     }
 

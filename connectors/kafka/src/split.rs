@@ -13,6 +13,7 @@ use super::consumer::Position;
 const VERSION: u8 = 1;
 /// Separates the fields of an annotation. No topic name contains it, and `.` in a pattern does not match it.
 const SEPARATOR: char = '\n';
+const WATCHED: &str = "watched";
 
 /// A partition with the offsets between which it is read.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -25,6 +26,10 @@ pub struct Split {
     pub stop_offset: i64,
     /// Of the last record that was read. It shows whether the log was truncated since.
     pub leader_epoch: Option<i32>,
+    /// The offsets between that record and `next_offset`. They are markers or aborted records, which can be of a later epoch.
+    pub passed: i64,
+    /// The table goes on if the topic is deleted, and has not noticed that yet.
+    pub is_watched: bool,
     /// It shows whether the topic was recreated.
     pub topic_id: Option<String>,
     /// The cluster that the leader epoch and the topic ID belong to.
@@ -54,6 +59,18 @@ impl Split {
     /// Whether the split is finished or at its limit.
     pub fn is_at_end(&self) -> bool {
         self.next_offset >= self.end_offset()
+    }
+
+    /// Moves to `offset`, or to the end, over offsets that have no record to read.
+    pub fn pass_to(&mut self, offset: i64) {
+        let offset = offset.min(self.end_offset());
+        self.passed = (self.passed + offset - self.next_offset).max(0);
+        self.next_offset = offset;
+    }
+
+    /// Where a consumer starts. The broker can check only an offset that is in the leader epoch.
+    pub fn start_offset(&self) -> i64 {
+        self.next_offset - self.leader_epoch.map_or(0, |_| self.passed)
     }
 
     /// Its topic and partition.
@@ -89,23 +106,26 @@ impl Split {
         Ok(split)
     }
 
-    /// An additional item of the snapshot with the leader epoch and the topic and cluster IDs.
+    /// An additional item of the snapshot with the fields that the first version lacks.
     ///
     /// The item of a split cannot be extended, because it ends with the topic. The annotation therefore looks like a split of a topic that does
     /// not exist, which older releases can restore during a rolling upgrade.
     pub fn annotation(&self) -> Option<Bytes> {
         let epoch = self.leader_epoch.map(|epoch| epoch.to_string());
+        let passed = self.passed.to_string();
         let fields = [
             Some(""),
             Some(&self.topic),
             epoch.as_deref(),
             self.topic_id.as_deref(),
             self.cluster_id.as_deref(),
+            Some(&passed),
+            self.is_watched.then_some(WATCHED),
         ];
         let topic = fields
             .map(Option::unwrap_or_default)
             .join(&SEPARATOR.to_string());
-        (epoch.is_some() || self.topic_id.is_some()).then(|| {
+        (epoch.is_some() || self.topic_id.is_some() || self.is_watched).then(|| {
             Self {
                 topic,
                 ..self.clone()
@@ -122,6 +142,11 @@ impl Split {
             leader_epoch: fields.next().and_then(|epoch| epoch.parse().ok()),
             topic_id: fields.next().filter(|id| !id.is_empty()).map(str::to_owned),
             cluster_id: fields.next().filter(|id| !id.is_empty()).map(str::to_owned),
+            passed: fields
+                .next()
+                .and_then(|count| count.parse().ok())
+                .unwrap_or(0),
+            is_watched: fields.next() == Some(WATCHED),
             ..*self
         })
     }
@@ -182,6 +207,31 @@ mod tests {
         assert_eq!(Split::decode(&split.encode()).unwrap(), split);
         assert!(Split::decode(&[1, 2]).is_err());
         assert!(Split::decode(&[9; 30]).is_err());
+    }
+
+    #[test]
+    fn an_annotation_of_release_0_3_lacks_the_last_fields() {
+        let split = Split {
+            topic: "t".into(),
+            next_offset: 12,
+            leader_epoch: Some(3),
+            topic_id: Some("id".into()),
+            cluster_id: Some("cluster".into()),
+            ..Split::default()
+        };
+        let earlier = Split {
+            topic: "\nt\n3\nid\ncluster".into(),
+            next_offset: 12,
+            ..Split::default()
+        };
+        assert_eq!(earlier.annotated().as_ref(), Some(&split));
+        let split = Split {
+            passed: 2,
+            is_watched: true,
+            ..split
+        };
+        let annotation = Split::decode(&split.annotation().unwrap()).unwrap();
+        assert_eq!(annotation.annotated(), Some(split));
     }
 
     #[test]

@@ -8,6 +8,7 @@ mod accumulator;
 mod backlog;
 mod codec;
 mod conform;
+mod declared_precision;
 mod every_change;
 mod failed_rows;
 #[cfg(test)]
@@ -36,6 +37,7 @@ pub mod group_aggregate;
 pub mod interval_join;
 pub mod jar;
 pub mod join;
+pub mod lease;
 pub mod lookup_join;
 pub mod match_recognize;
 pub mod multi_join;

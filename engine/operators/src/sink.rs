@@ -16,6 +16,7 @@ use weir_proto::v1;
 use weir_proto::v1::operator_state::Redistribution;
 
 use crate::committables::Committables;
+use crate::lease::Lease;
 use crate::sink_constraints::Constraints;
 
 /// How long a checkpoint waits for the one before it to be prepared.
@@ -26,6 +27,8 @@ pub struct SinkOperator {
     constraints: Constraints,
     writer: Box<dyn SinkWriter>,
     ledger: Arc<Ledger>,
+    /// Set if a row can overwrite a newer one that another attempt has written.
+    lease: Option<Lease>,
     /// What predecessors had prepared when they handed over: it belongs to the first checkpoint.
     inherited: Vec<Bytes>,
     restored_status: v1::CommitStatus,
@@ -92,14 +95,16 @@ fn sink_error(message: String) -> Error {
 }
 
 impl SinkOperator {
-    /// Wraps an opened writer.
+    /// Wraps an opened writer. One that updates rows by key, without a commit, takes rows only while `lease` is held.
     ///
     /// # Errors
     /// If the description is broken.
-    pub fn new(spec: v1::Sink, writer: Box<dyn SinkWriter>) -> Result<Self> {
+    pub fn new(spec: v1::Sink, writer: Box<dyn SinkWriter>, lease: &Lease) -> Result<Self> {
         let schema = decode_schema(&spec.schema)?;
+        let is_keyed = !spec.primary_key.is_empty() || spec.unique_key.is_some();
         Ok(Self {
             constraints: Constraints::new(&spec, &schema),
+            lease: (is_keyed && writer.committer().is_none()).then(|| lease.clone()),
             writer,
             ledger: Arc::default(),
             inherited: Vec::new(),
@@ -169,7 +174,7 @@ impl Operator for SinkOperator {
         let is_ready = self.writer.ready()? && (!self.is_settling || self.writer.settle()?);
         match self.ledger.lock().failure() {
             Some(failure) => Err(sink_error(failure.to_owned())),
-            None => Ok(is_ready),
+            None => Ok(is_ready && self.lease.as_ref().is_none_or(Lease::is_held)),
         }
     }
 
@@ -377,6 +382,7 @@ mod tests {
                     store: Arc::clone(store),
                     open: 0,
                 }),
+                &Lease::default(),
             )
             .unwrap(),
         )
@@ -434,6 +440,51 @@ mod tests {
         harness.complete().unwrap();
         assert_eq!(committed(&store).len(), 2);
         assert_eq!(*store.joint.lock().unwrap(), [(2, 2)]);
+    }
+
+    struct WithoutCommit;
+
+    impl SinkWriter for WithoutCommit {
+        fn ready(&mut self) -> Result<bool> {
+            Ok(true)
+        }
+
+        fn write(&mut self, _: &Batch) -> Result<()> {
+            Ok(())
+        }
+
+        fn prepare(&mut self, _: u64) -> Result<Deferred<Vec<Bytes>>> {
+            Ok(Box::new(|| Ok(Vec::new())))
+        }
+    }
+
+    #[test]
+    fn only_a_keyed_sink_without_a_commit_waits_for_the_lease() {
+        for (primary_key, commits, waits) in [
+            (vec![0], false, true),
+            (vec![0], true, false),
+            (vec![], false, false),
+        ] {
+            let spec = v1::Sink {
+                schema: encode_schema(&input()),
+                primary_key,
+                ..v1::Sink::default()
+            };
+            let writer: Box<dyn SinkWriter> = if commits {
+                Box::new(Writer {
+                    store: Arc::default(),
+                    open: 0,
+                })
+            } else {
+                Box::new(WithoutCommit)
+            };
+            let lease = Lease::default();
+            let mut sink = SinkOperator::new(spec, writer, &lease).unwrap();
+            lease.set_end_ms(0);
+            assert_eq!(sink.ready().unwrap(), !waits);
+            lease.set_end_ms(i64::MAX);
+            assert!(sink.ready().unwrap());
+        }
     }
 
     #[test]

@@ -14,6 +14,7 @@ use weir_dataflow::schema::{decode_schema, rows_of};
 use weir_dataflow::testing::{Harness, open_context};
 use weir_dataflow::{Batch, OpenContext, Operator, Result, SlotWaker, SourceEvent};
 use weir_expr::functions::set_processing_time;
+use weir_operators::lease::Lease;
 use weir_operators::lookup_join::LookupJoinOperator;
 use weir_operators::sink::SinkOperator;
 use weir_operators::source::SourceOperator;
@@ -134,7 +135,11 @@ impl Job {
                     log: Arc::clone(&self.written),
                 };
                 self.sinks += 1;
-                Box::new(SinkOperator::new(sink.clone(), Box::new(capture))?)
+                Box::new(SinkOperator::new(
+                    sink.clone(),
+                    Box::new(capture),
+                    &Lease::default(),
+                )?)
             }
             Some(Kind::LookupJoin(join)) => {
                 let table = Arc::new(Lookup::new(&spec.uid, join)?);

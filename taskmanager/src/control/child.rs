@@ -1,6 +1,6 @@
 //! What runs in the worker process: its link to the parent, and a task manager for one job.
 
-use std::io::{self, BufRead, BufReader, Write};
+use std::io::{self, BufRead, BufReader, Read, Write};
 use std::os::fd::AsFd;
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
@@ -14,6 +14,7 @@ use tonic::service::interceptor::InterceptedService;
 use weir_common::config::Config;
 use weir_common::ids::LeaderTerm;
 use weir_connectors_api::ConnectorRegistry;
+use weir_operators::lease::Lease;
 use weir_proto::transport::{self, ClientCertificates, TransportError};
 use weir_proto::v1;
 
@@ -48,7 +49,11 @@ pub enum WorkerError {
 }
 
 /// The task manager that started this process.
-pub struct Parent(Arc<UnixStream>);
+pub struct Parent {
+    socket: Arc<UnixStream>,
+    /// As of its answer to the last report.
+    lease: Lease,
+}
 
 impl Parent {
     /// Reads the specification from standard input. From now on, this process and its children end
@@ -67,10 +72,12 @@ impl Parent {
             Arc::clone(&socket),
             spec.config.taskmanager.data_dir.clone(),
         );
+        let lease = Lease::default();
+        let renewed = lease.clone();
         std::thread::Builder::new()
             .name("parent-watch".to_owned())
-            .spawn(move || end_with_parent(&watched, directory))?;
-        Ok((Self(socket), spec))
+            .spawn(move || end_with_parent(&watched, &renewed, directory))?;
+        Ok((Self { socket, lease }, spec))
     }
 
     /// Reports that the result of planning is written, and waits to be ended.
@@ -94,6 +101,7 @@ impl Parent {
         let registry = node.jobs.registry();
         let mut metrics_due = Instant::now();
         loop {
+            node.resources.leader.lease.set_end_ms(self.lease.end_ms());
             let mut report = Report {
                 address: address.clone(),
                 running: registry.running(),
@@ -110,7 +118,7 @@ impl Parent {
     }
 
     async fn send(&self, report: &Report) -> io::Result<()> {
-        let (socket, frame) = (Arc::clone(&self.0), report.to_frame());
+        let (socket, frame) = (Arc::clone(&self.socket), report.to_frame());
         let written = tokio::task::spawn_blocking(move || (&*socket).write_all(&frame)).await?;
         if written.is_err() {
             // The parent is gone. Exiting now would cut the cleanup short.
@@ -120,9 +128,12 @@ impl Parent {
     }
 }
 
-fn end_with_parent(mut socket: &UnixStream, directory: PathBuf) {
-    // The parent writes nothing more, so this returns only when its end is closed.
-    let _ = io::copy(&mut socket, &mut io::sink());
+fn end_with_parent(mut socket: &UnixStream, lease: &Lease, directory: PathBuf) {
+    // The parent answers each report with the end of its lease, until it closes the socket.
+    let mut end_ms = [0; 8];
+    while socket.read_exact(&mut end_ms).is_ok() {
+        lease.set_end_ms(i64::from_le_bytes(end_ms));
+    }
     // If this fails, the next task manager in the data directory removes it.
     let _ = std::fs::remove_dir_all(directory);
     if getpgrp() == getpid() {

@@ -43,6 +43,7 @@ const DEFAULTS: Defaults = Defaults {
 };
 /// Characters of a partition key.
 const MAX_KEY: usize = 256;
+const PRESERVE_ORDER: &str = "sink.preserve-order";
 
 /// 'sink.partitioner': what gives a record its partition key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -60,6 +61,8 @@ struct SinkOptions {
     format: Format,
     partitioner: Option<Partitioner>,
     delimiter: String,
+    /// Set if appended rows of one partition key may share a request, of which Kinesis can accept any part.
+    may_reorder: bool,
     aggregation: Option<Aggregation>,
 }
 
@@ -106,6 +109,7 @@ impl SinkOptions {
                 .raw_text("sink.partitioner-field-delimiter")
                 .unwrap_or("|")
                 .to_owned(),
+            may_reorder: reader.boolean(PRESERVE_ORDER)? == Some(false),
             aggregation: Aggregation::read(reader, defaults.entry_bytes)?,
         })
     }
@@ -115,6 +119,7 @@ impl SinkOptions {
 pub(super) fn declare(reader: &OptionReader<'_>) -> Result<()> {
     AsyncSinkOptions::read(reader, &DEFAULTS)?;
     Aggregation::read(reader, MAX_BYTES)?;
+    reader.boolean(PRESERVE_ORDER)?;
     for key in [
         "sink.partitioner",
         "sink.partitioner-field-delimiter",
@@ -151,7 +156,7 @@ pub(crate) fn open(
 ) -> Result<Box<dyn SinkWriter>> {
     let mut options = SinkOptions::read(&reader)?;
     let key = changelog_key(&options.format, spec, &context.schema)?;
-    if key.is_some() {
+    if key.is_some() || !options.may_reorder {
         options.requests = options.requests.with_same_key(SameKey::Waits);
     }
     let records = Records::new(&options, &context.schema, key, &context.info)?;

@@ -59,6 +59,8 @@ struct State {
     needed: BTreeSet<PartName>,
     /// The sink that had finished the job's work before this attempt began.
     replaced_by: Option<u64>,
+    /// The subtask has shown itself to the others, and has yet to look for them.
+    has_joined: bool,
 }
 
 impl Overwrite {
@@ -124,6 +126,12 @@ impl Overwrite {
         committables.iter().map(share).collect()
     }
 
+    fn join(&self) -> Result<()> {
+        let has_joined = self.replacement.join()?;
+        self.state.lock().has_joined = has_joined;
+        Ok(())
+    }
+
     /// Continues the work of other subtasks, which have written `shares`.
     fn adopt(&self, shares: &[Share]) {
         let mut state = self.state.lock();
@@ -165,6 +173,10 @@ impl Committer for Overwrite {
             let names = share.files.iter().filter_map(name_of);
             self.state.lock().needed.extend(names);
             if share.progress == Progress::Complete {
+                if self.state.lock().has_joined {
+                    self.replacement.check_members()?;
+                    self.state.lock().has_joined = false;
+                }
                 self.replacement.contribute(&share)?;
             }
         }
@@ -187,6 +199,7 @@ impl Committer for Overwrite {
     /// The files travel in the shares of this subtask, so there is nothing to commit separately.
     fn take_over(&self, all: &[Bytes], _: &[Bytes]) -> Result<Vec<Bytes>> {
         self.adopt(&self.decode(all)?);
+        self.join()?;
         Ok(Vec::new())
     }
 
@@ -201,8 +214,14 @@ impl Committer for Overwrite {
                     state.adopted.clear();
                     state.replaced_by = Some(own);
                 }
+                self.join()?;
             }
-            Leftovers::AllAttempts => self.replacement.clean_up(replaced_by.unwrap_or(own))?,
+            Leftovers::AllAttempts => {
+                if self.state.lock().has_joined {
+                    self.replacement.leave()?;
+                }
+                self.replacement.clean_up(replaced_by.unwrap_or(own))?;
+            }
         }
         let needed = self.state.lock().needed.clone();
         self.pending().sweep(of, |part| needed.contains(part))

@@ -7,6 +7,8 @@
 //! 3. The new files are published, then `published` is written.
 //! 4. The old files are deleted, then `done` is written.
 //!
+//! No subtask would find all lists on separate local disks. So each first leaves `members/ATTEMPT/SUBTASK`, which the others must see.
+//!
 //! The directory is removed when the job has ended. If a job dies for good between 2 and 4, [`without_uncommitted`] shows readers either the
 //! old or the new files.
 
@@ -90,6 +92,42 @@ impl Replacement {
 
     fn author(&self) -> (u64, u32) {
         (self.pending.own.attempt, self.pending.own.subtask)
+    }
+
+    fn members(&self) -> String {
+        let own = &self.pending.own;
+        note(own.sink, &format!("members/{}", own.attempt))
+    }
+
+    fn member(&self) -> String {
+        format!("{}/{}", self.members(), self.pending.own.subtask)
+    }
+
+    /// Shows this subtask to the others. Returns false if they cannot be on other disks.
+    pub(super) fn join(&self) -> Result<bool> {
+        let may_be_apart = self.pending.parallelism > 1 && self.store().local_folder().is_some();
+        if may_be_apart {
+            self.wait(self.store().put(&self.member(), Bytes::new()))?;
+        }
+        Ok(may_be_apart)
+    }
+
+    /// For a subtask that has joined and contributes nothing.
+    pub(super) fn leave(&self) -> Result<()> {
+        self.wait(self.store().delete(&[self.member()]))
+    }
+
+    /// All subtasks have joined before any of them commits.
+    pub(super) fn check_members(&self) -> Result<()> {
+        let members = self.wait(self.store().list(&self.members()))?;
+        if members.len() < self.pending.parallelism as usize {
+            return Err(Error::Config(format!(
+                "INSERT OVERWRITE cannot replace the files in {}, because the task managers do not share that \
+                 directory. The table was not changed; use S3 or a shared file system",
+                self.store().url()
+            )));
+        }
+        Ok(())
     }
 
     /// Adds the complete share of this subtask, and replaces the files if it was the last one.

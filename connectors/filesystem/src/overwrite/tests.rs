@@ -242,3 +242,19 @@ fn a_failed_job_leaves_the_old_data_and_nothing_else() {
     assert_eq!(table.rows(), OLD);
     assert_eq!(table.files().len(), OLD.len());
 }
+
+#[test]
+fn subtasks_on_separate_disks_fail_and_leave_the_old_data() {
+    let table = Table::new();
+    let (subtasks, prepared) = finished(&table, u64::MAX);
+    // The first subtask's disk lacks what the second one has written.
+    let is_of_second =
+        |path: &PathBuf| path.starts_with(table.at(".overwrite")) && path.ends_with("1");
+    std::fs::remove_file(table.files().into_iter().find(is_of_second).unwrap()).unwrap();
+    let error = subtasks[0].committer.commit(&prepared[0]).unwrap_err();
+    assert!(
+        error.is_fatal() && error.to_string().contains("do not share"),
+        "{error}"
+    );
+    assert_eq!(table.rows(), OLD);
+}

@@ -13,6 +13,7 @@ use super::filter::RecordFilter;
 use super::metadata;
 use super::rules::ChangeRules;
 use super::sides::Side;
+use super::statement::removes_rows;
 use crate::{DecodeError, Decoded, Decoder, decoded};
 
 /// The field in which Kafka Connect wraps an event.
@@ -69,16 +70,16 @@ impl Decoder for ChangeDecoder {
             }
             let is_truncation = match operation {
                 Ok(Operation::Truncate) => true,
-                Ok(Operation::Skip) => statements
-                    .is_some_and(|sql| sql.is_valid(index) && removes_partition(sql.value(index))),
+                Ok(Operation::Alter) => statements
+                    .is_some_and(|sql| sql.is_valid(index) && removes_rows(sql.value(index))),
                 _ => false,
             };
             if is_truncation && let Some(option) = &self.rules.truncation_option {
                 return Err(DecodeError {
                     record: event.record,
                     reason: format!(
-                        "the event removes rows without naming them, as TRUNCATE and DROP do, so they would \
-                         stay in the result; start after it without state and with empty result tables, or \
+                        "the event removes rows without naming them, as TRUNCATE, DROP and RENAME do, so they \
+                         would stay in the result; start after it without state and with empty result tables, or \
                          set '{option}' = 'true' to keep those rows"
                     ),
                 });
@@ -107,18 +108,6 @@ impl Decoder for ChangeDecoder {
             nulled: events.nulled.clone(),
         })
     }
-}
-
-/// Whether a statement is an ALTER TABLE that takes the rows of a partition away.
-fn removes_partition(statement: &str) -> bool {
-    let words = statement.split_ascii_whitespace();
-    let mut pairs = words.clone().zip(words.skip(1));
-    let has = |(first, second): (&str, &str), verb: &str, noun: &str| {
-        first.eq_ignore_ascii_case(verb) && second.eq_ignore_ascii_case(noun)
-    };
-    let verbs = ["truncate", "drop", "exchange"];
-    pairs.any(|pair| has(pair, "alter", "table"))
-        && pairs.any(|pair| verbs.iter().any(|verb| has(pair, verb, "partition")))
 }
 
 fn event_field<'e>(events: &'e RecordBatch, name: &str) -> Result<&'e ArrayRef> {
@@ -236,7 +225,7 @@ impl<'a> Picker<'a> {
 
     fn pick_rows(&mut self, event: Event, operation: Operation) -> std::result::Result<(), String> {
         let (side, kind) = match operation {
-            Operation::Skip | Operation::Truncate => return Ok(()),
+            Operation::Skip | Operation::Alter | Operation::Truncate => return Ok(()),
             Operation::Update => return self.pick_update(event),
             Operation::Insert => (AFTER, RowKind::Insert),
             Operation::DeleteBefore => (BEFORE, RowKind::Delete),

@@ -18,6 +18,8 @@ pub(super) enum Operation {
     DeleteAfter,
     /// The event changes no rows.
     Skip,
+    /// The event changes a table, and its statement says how.
+    Alter,
     /// The event removes rows without naming them.
     Truncate,
 }
@@ -183,10 +185,11 @@ pub static CANAL: Dialect = Dialect {
         ("INIT", Operation::Insert),
         ("TRUNCATE", Operation::Truncate),
         ("ERASE", Operation::Truncate),
+        // Another table, with other rows, can take the name.
+        ("RENAME", Operation::Truncate),
         ("XAROLLBACK", Operation::Truncate),
         ("CREATE", Operation::Skip),
-        ("ALTER", Operation::Skip),
-        ("RENAME", Operation::Skip),
+        ("ALTER", Operation::Alter),
         ("CINDEX", Operation::Skip),
         ("DINDEX", Operation::Skip),
         ("QUERY", Operation::Skip),
@@ -232,7 +235,7 @@ pub static MAXWELL: Dialect = Dialect {
         ("bootstrap-complete", Operation::Skip),
         ("heartbeat", Operation::Skip),
         ("table-create", Operation::Skip),
-        ("table-alter", Operation::Skip),
+        ("table-alter", Operation::Alter),
         ("database-create", Operation::Skip),
         ("database-alter", Operation::Skip),
     ],

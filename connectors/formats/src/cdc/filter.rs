@@ -2,14 +2,20 @@
 
 use std::sync::Arc;
 
-use arrow::array::AsArray;
+use arrow::array::{Array, AsArray};
 use arrow::datatypes::{DataType, Field, Schema};
 use fancy_regex::Regex;
 use weir_connectors_api::OptionReader;
 use weir_dataflow::Result;
 
+use super::statement::words;
 use crate::json::{JsonDecoder, JsonOptions};
 use crate::{DecodeError, Decoded, Decoder};
+
+const OPERATION: &str = "type";
+const STATEMENT: &str = "sql";
+/// The statement of such an event can name more tables than its fields do.
+const OF_SEVERAL_TABLES: [&str; 2] = ["RENAME", "ERASE"];
 
 /// Fields of an event, with the patterns that they must match.
 #[derive(Debug, Clone)]
@@ -33,20 +39,33 @@ impl TableFilter {
     }
 
     pub(super) fn event_fields(&self) -> impl Iterator<Item = Field> {
-        let names = self.0.iter().map(|(name, _)| *name);
+        let names = self
+            .0
+            .iter()
+            .map(|(name, _)| *name)
+            .chain([OPERATION, STATEMENT]);
         names.map(|name| Field::new(name, DataType::Utf8, true))
     }
 
     /// Whether each event matches. An event without the field does not.
     pub(super) fn matches(&self, events: &Decoded) -> std::result::Result<Vec<bool>, DecodeError> {
         let mut matches = vec![true; events.columns.num_rows()];
-        for (field, pattern) in &self.0 {
-            let Some(names) = events.columns.column_by_name(field) else {
-                continue;
-            };
-            for (event, name) in names.as_string::<i32>().iter().enumerate() {
-                let is_match = name.map_or(Ok(false), |name| pattern.is_match(name));
-                matches[event] &= is_match.map_err(|error| DecodeError {
+        let text = |field: &str, event: usize| {
+            let texts = events.columns.column_by_name(field)?.as_string::<i32>();
+            texts.is_valid(event).then(|| texts.value(event))
+        };
+        for (event, is_included) in matches.iter_mut().enumerate() {
+            let statement = text(OPERATION, event)
+                .filter(|operation| OF_SEVERAL_TABLES.contains(operation))
+                .and_then(|_| text(STATEMENT, event));
+            for (field, pattern) in &self.0 {
+                let mut names = text(field, event)
+                    .into_iter()
+                    .chain(statement.into_iter().flat_map(words));
+                let is_match = names.try_fold(false, |found, name| {
+                    pattern.is_match(name).map(|is_match| found || is_match)
+                });
+                *is_included &= is_match.map_err(|error| DecodeError {
                     record: events.record_of(event),
                     reason: format!("cannot evaluate '{field}.include': {error}"),
                 })?;

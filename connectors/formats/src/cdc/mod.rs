@@ -13,6 +13,7 @@ mod metadata;
 mod old_rows;
 mod rules;
 mod sides;
+mod statement;
 #[cfg(test)]
 mod tests;
 

@@ -2,8 +2,8 @@
 //!
 //! The event alone does not tell: its other fields are absent, NULL, zero, empty or defaults, as they can be in a whole row. So a source
 //! compares deletions with the rows that it has emitted. It remembers a limited number of them, and only in memory. A deletion that
-//! contradicts one is an error. So is one that has no row to compare with and looks like a bare key. A single blank value
-//! is common in whole rows, and causes only a warning.
+//! contradicts one is an error. So is one that has no row to compare with and can be a bare key. A few blank values
+//! are common in the whole rows of a wide table, and cause only a warning until a restored source has read enough rows.
 //!
 //! A comparison is valid only if the changes of a row arrive in order. Capture tools ensure that. Weir and Flink may spread them over
 //! partitions and files, which is harmless because they write whole rows.

@@ -338,7 +338,19 @@ fn only_its_own_option_skips_a_truncation() {
             "canal-json",
             r#"{"type":"ALTER","sql":"ALTER TABLE t\nTRUNCATE  PARTITION p0"}"#,
         ),
+        (
+            "canal-json",
+            r#"{"type":"RENAME","sql":"RENAME TABLE t TO old, new TO t"}"#,
+        ),
         ("maxwell-json", r#"{"type":"table-drop"}"#),
+        (
+            "maxwell-json",
+            r#"{"type":"table-alter","sql":"rename /* gh-ost */ table `t` to `_t_del`"}"#,
+        ),
+        (
+            "maxwell-json",
+            r#"{"type":"table-alter","sql":"ALTER TABLE t ADD c INT,RENAME`old`"}"#,
+        ),
         (
             "maxwell-json",
             r#"{"type":"table-alter","sql":"alter table t drop partition p0"}"#,
@@ -355,8 +367,39 @@ fn only_its_own_option_skips_a_truncation() {
     }
 }
 
+#[test]
+fn a_column_or_an_index_may_be_renamed() {
+    for change in [
+        "RENAME COLUMN a TO b",
+        "rename index a to b",
+        "COMMENT 'do not rename it'",
+    ] {
+        for (format, operation) in [("canal-json", "ALTER"), ("maxwell-json", "table-alter")] {
+            let event = format!(r#"{{"type":"{operation}","sql":"ALTER TABLE t {change}"}}"#);
+            assert_eq!(decode_as(format, &[], &[&event]).unwrap().skipped, []);
+        }
+    }
+}
+
+#[test]
+fn a_filter_finds_its_table_anywhere_in_a_statement() {
+    for (operation, statement, is_refused) in [
+        (
+            "RENAME",
+            "RENAME TABLE `shop`.`orders` TO old, copy TO orders",
+            true,
+        ),
+        ("ERASE", "DROP TABLE old,orders", true),
+        ("RENAME", "RENAME TABLE orders_2 TO old", false),
+    ] {
+        let event = format!(r#"{{"type":"{operation}","table":"old","sql":"{statement}"}}"#);
+        let decoded = decode_as("canal-json", &[("table.include", "orders")], &[&event]);
+        assert_eq!(decoded.is_err(), is_refused, "{statement}");
+    }
+}
+
 /// Reads `value` into a column of the type `of`. `logical` is the rest of its field in the schema, if the event has one.
-fn value_as(of: &LogicalType, logical: Option<&str>, value: &str) -> Result<String, String> {
+fn value_as(of: &LogicalType, logical: Option<&str>, value: &str) -> Result<String, DecodeError> {
     let field = LogicalField::nullable(of.clone()).to_field("v");
     let table = Arc::new(Schema::new(vec![field]));
     let event = format!(r#"{{"after":{{"v":{value}}},"op":"c"}}"#);
@@ -376,7 +419,7 @@ fn value_as(of: &LogicalType, logical: Option<&str>, value: &str) -> Result<Stri
     let format = format(&[("debezium-json.schema-include", &has_schema)]);
     let mut decoder = format.decoder(&table, &table).unwrap();
     let decoded = decoder.decode(&events.each_ref().map(String::as_bytes));
-    let rows = rows(decoded.map_err(|error| error.reason)?);
+    let rows = rows(decoded?);
     assert_eq!(rows[0], rows[1]);
     Ok(rows[0]["+I ".len()..].to_owned())
 }
@@ -435,11 +478,7 @@ fn debeziums_default_types_are_read() {
         ),
         (BigInt, Some(MICROS), "1500", "1500"),
     ] {
-        assert_eq!(
-            value_as(&of, logical, value).as_deref(),
-            Ok(expected),
-            "{value}"
-        );
+        assert_eq!(value_as(&of, logical, value).unwrap(), expected, "{value}");
     }
 }
 
@@ -460,7 +499,7 @@ fn a_scale_or_unit_is_not_guessed() {
             "out of range",
         ),
     ] {
-        let reason = value_as(&of, logical, value).unwrap_err();
+        let reason = value_as(&of, logical, value).unwrap_err().reason;
         assert!(reason.contains(advice), "{value}: {reason}");
     }
 }
@@ -492,7 +531,7 @@ fn every_form_of_the_placeholder_is_refused() {
         ),
     ] {
         for of in [&of, &text] {
-            let reason = value_as(of, None, &value).unwrap_err();
+            let reason = value_as(of, None, &value).unwrap_err().reason;
             assert!(reason.contains("placeholder"), "{value}: {reason}");
         }
     }

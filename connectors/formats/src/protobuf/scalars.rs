@@ -7,7 +7,7 @@ use prost::encoding::{WireType, encode_key, encode_varint};
 use weir_common::calendar::{checked_days, civil};
 use weir_common::convert::{self, Rounding};
 
-use super::wire::{Raw, Reader};
+use super::wire::{Malformed, Raw, Reader};
 use crate::cells::Cells;
 use crate::column::Values;
 use crate::conform::per_second;
@@ -21,7 +21,7 @@ pub(super) struct Parts<'r> {
 }
 
 impl<'r> Parts<'r> {
-    pub(super) fn read(record: &'r [u8], occurrences: &[Raw]) -> Result<Self, String> {
+    pub(super) fn read(record: &'r [u8], occurrences: &[Raw]) -> Result<Self, Malformed> {
         let mut parts = Self::default();
         for occurrence in occurrences {
             let mut reader = Reader::new(record, occurrence.span);

@@ -6,6 +6,20 @@ use prost::encoding::{WireType, decode_key, decode_varint, encode_varint, encode
 const MAX_GROUP_DEPTH: usize = 100;
 const TRUNCATED: &str = "the message is truncated";
 
+/// Bytes that are not in the wire format.
+#[derive(Debug)]
+pub(super) struct Malformed {
+    position: usize,
+    reason: &'static str,
+}
+
+/// As the reason of a [`DecodeError`](crate::DecodeError).
+impl From<Malformed> for String {
+    fn from(error: Malformed) -> Self {
+        format!("byte {}: {}", error.position, error.reason)
+    }
+}
+
 /// A range of a record's bytes.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Span {
@@ -56,12 +70,15 @@ impl<'r> Reader<'r> {
         self.end - self.rest.len()
     }
 
-    fn error(&self, reason: &str) -> String {
-        format!("byte {}: {reason}", self.position())
+    fn error(&self, reason: &'static str) -> Malformed {
+        Malformed {
+            position: self.position(),
+            reason,
+        }
     }
 
     /// The number, wire type and value of the next field.
-    pub(super) fn field(&mut self) -> Result<(u32, WireType, Raw), String> {
+    pub(super) fn field(&mut self) -> Result<(u32, WireType, Raw), Malformed> {
         let (number, wire) = self.key()?;
         let value = match wire {
             WireType::StartGroup => self.group(number, 1)?,
@@ -70,11 +87,11 @@ impl<'r> Reader<'r> {
         Ok((number, wire, value))
     }
 
-    fn key(&mut self) -> Result<(u32, WireType), String> {
+    fn key(&mut self) -> Result<(u32, WireType), Malformed> {
         decode_key(&mut self.rest).map_err(|_| self.error("invalid field tag"))
     }
 
-    pub(super) fn value(&mut self, wire: WireType) -> Result<Raw, String> {
+    pub(super) fn value(&mut self, wire: WireType) -> Result<Raw, Malformed> {
         let bits = match wire {
             WireType::Varint => self.varint()?,
             WireType::ThirtyTwoBit => u32::from_le_bytes(self.fixed()?).into(),
@@ -98,11 +115,11 @@ impl<'r> Reader<'r> {
         })
     }
 
-    fn varint(&mut self) -> Result<u64, String> {
+    fn varint(&mut self) -> Result<u64, Malformed> {
         decode_varint(&mut self.rest).map_err(|_| self.error("invalid or truncated varint"))
     }
 
-    fn fixed<const N: usize>(&mut self) -> Result<[u8; N], String> {
+    fn fixed<const N: usize>(&mut self) -> Result<[u8; N], Malformed> {
         let (bytes, rest) = self
             .rest
             .split_first_chunk()
@@ -111,7 +128,7 @@ impl<'r> Reader<'r> {
         Ok(*bytes)
     }
 
-    fn group(&mut self, number: u32, depth: usize) -> Result<Raw, String> {
+    fn group(&mut self, number: u32, depth: usize) -> Result<Raw, Malformed> {
         if depth > MAX_GROUP_DEPTH {
             return Err(self.error("groups are nested too deeply"));
         }

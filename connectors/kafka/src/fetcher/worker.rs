@@ -90,6 +90,8 @@ pub(super) struct Worker {
     is_stall_logged: bool,
     committed_at: Instant,
     missing_since: Option<Instant>,
+    /// A topic of a pattern is missing, but not yet taken for deleted.
+    awaits_topics: bool,
 }
 
 impl Worker {
@@ -127,6 +129,7 @@ impl Worker {
             is_stall_logged: false,
             committed_at: now,
             missing_since: None,
+            awaits_topics: false,
         }
     }
 
@@ -210,7 +213,7 @@ impl Worker {
                 let Found {
                     mut splits,
                     has_more,
-                    ..
+                    topics,
                 } = found?;
                 topic_ids.extend(consumer.serve_events()?);
                 // The start positions have the IDs, so that a later replay recognizes a recreated topic.
@@ -220,6 +223,14 @@ impl Worker {
                 resolver.resolve(splits.clone());
                 let mut intake = self.shared.intake.lock();
                 intake.identify(topic_ids)?;
+                let Discovery {
+                    options, restored, ..
+                } = &*self.discovery;
+                let read = restored
+                    .splits
+                    .iter()
+                    .filter(|split| options.topics.contains(&split.topic));
+                intake.partitions.check_restored(read, &topics)?;
                 // It precedes the splits, or a source that has ended would briefly seem to wait at its limit.
                 if !self.is_discovery_periodic() && !has_more {
                     intake.partitions.outbox.push(Fetched::NoMoreSplits);
@@ -363,6 +374,7 @@ impl Worker {
             && self.discovered_at.is_none_or(|at| at.elapsed() >= interval);
         let is_stalled = intake.served_at.elapsed() >= CHECK_INTERVAL
             || self.missing_since.is_some()
+            || self.awaits_topics
             || consumer.is_login_refused();
         if self.discovering.is_some()
             || !(is_due || is_stalled && self.listed_at.elapsed() >= CHECK_INTERVAL)
@@ -396,6 +408,7 @@ impl Worker {
             }
             _ => self.missing_since = None,
         }
+        self.awaits_topics = intake.partitions.check_deleted(Instant::now())?;
         match found.splits.is_empty() {
             true => Ok(()),
             false => intake

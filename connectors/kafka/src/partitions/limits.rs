@@ -43,9 +43,9 @@ impl Partitions {
     /// Reports the rest of a split as missing.
     pub(super) fn skip_to_limit(&mut self, number: usize, cause: &str) -> Result<()> {
         let split = &self.all[number].split;
-        if let (Some(missing_input), Some(limit)) = (self.missing_input, split.limit) {
+        if let (Some(missing_input), Some((limit, _))) = (self.missing_input, split.limit) {
             report(missing_input, split, cause)?;
-            self.seek(number, limit);
+            self.seek(number, (limit, None));
         }
         Ok(())
     }

@@ -83,7 +83,7 @@ impl Replay {
         let mut split = starting_at(self.checked(position, limit)?, limit);
         split.stop_offset = position.stop_offset;
         if split.next_offset == position.next_offset && !is_recreated(position, limit) {
-            split.leader_epoch = position.leader_epoch;
+            (split.leader_epoch, split.passed) = (position.leader_epoch, position.passed);
         }
         Ok(split)
     }

@@ -23,7 +23,7 @@ use self::stored::Stored;
 use super::arn::ArnPrefix;
 use super::constraint::{Arn, check_count};
 use super::error::{Error, Exception};
-use super::model::{Configuration, Properties, SnapshotConfiguration, SnapshotMode};
+use super::model::{Configuration, Encryption, Properties, SnapshotConfiguration, SnapshotMode};
 
 const PROPERTIES_PER_GROUP_MAX: usize = 50;
 
@@ -137,6 +137,7 @@ impl Definition {
             self.spec.automatic_rollback = Some(rollback.rollback_enabled);
         }
         if let Some(encryption) = configuration.application_encryption_configuration {
+            Encryption::check(Some(&encryption), "ApplicationEncryptionConfiguration")?;
             self.shared.encryption = Some(encryption);
         }
         for vpc in configuration.vpc_configurations.into_iter().flatten() {

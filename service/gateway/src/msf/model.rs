@@ -9,6 +9,7 @@ use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
 use super::constraint::{Arn, Blob, Bounded, Id, List, Text};
+use super::error::{Error, Exception};
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -190,6 +191,19 @@ pub struct Encryption {
     pub key_type: KeyType,
     #[serde(alias = "KeyIdUpdate")]
     pub key_id: Option<Text<1, 2048>>,
+}
+
+impl Encryption {
+    /// Refuses a key that Weir would not use. `AWS_OWNED_KEY` is the same as no setting.
+    pub fn check(given: Option<&Self>, member: &str) -> Result<(), Error> {
+        if given.is_some_and(|encryption| encryption.key_type == KeyType::CustomerManagedKey) {
+            return Err(Exception::UnsupportedOperation.with(format!(
+                "{member}: CUSTOMER_MANAGED_KEY is not supported; remove it, and give the key to the bucket's \
+                 default encryption or to Weir's s3.encryption_key"
+            )));
+        }
+        Ok(())
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]

@@ -26,6 +26,7 @@ use weir_dataflow::{
 use weir_layout::Migration;
 use weir_layout::input_schemas;
 use weir_operators::jar::{JarSink, JarSource};
+use weir_operators::lease::Lease;
 use weir_operators::lookup_join::LookupJoinOperator;
 use weir_operators::sink::SinkOperator;
 use weir_operators::source::SourceOperator;
@@ -160,6 +161,8 @@ pub struct Site {
     pub connectors: Arc<dyn Connectors>,
     /// For sinks that need one.
     pub job_managers: JobManagers,
+    /// For sinks that update rows by key.
+    pub lease: Lease,
     /// Where connectors' asynchronous I/O runs.
     pub runtime: Handle,
 }
@@ -526,7 +529,7 @@ impl Site {
                 let writer = self.connectors.open_sink(sink, own)?;
                 let restore = self.restore.as_ref();
                 let status = restore.map(|from| from.manifest.commit_status());
-                let operator = SinkOperator::new(sink.clone(), writer)?
+                let operator = SinkOperator::new(sink.clone(), writer, &self.lease)?
                     .with_replay(self.graph.replay.as_deref(), &spec.uid);
                 Box::new(operator.with_commit_status(status.unwrap_or_default()))
             }

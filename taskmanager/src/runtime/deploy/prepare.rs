@@ -154,6 +154,7 @@ fn site(
         functions: resources.options.functions.clone(),
         account: resources.pools.account.clone(),
         connectors: Arc::clone(&resources.options.connectors),
+        lease: resources.leader.lease.clone(),
         job_managers: JobManagers {
             addresses: resources.options.config.jobmanagers.clone(),
             credentials: resources.credentials.clone(),

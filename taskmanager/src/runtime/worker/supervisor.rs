@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use tokio::io::AsyncWriteExt;
 use tokio::net::UnixStream;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
@@ -18,6 +19,7 @@ use weir_common::job_memory::Need;
 use weir_common::metric_names::{WORKER_FAILURES, WORKERS};
 use weir_common::private_files;
 use weir_common::worker_settings::WorkerSettings;
+use weir_operators::lease::Lease;
 use weir_proto::transport::{Channel, Credentials};
 use weir_proto::v1;
 use weir_proto::v1::SubtaskState;
@@ -314,7 +316,7 @@ impl Worker {
             biased;
             () = process.exiting() => true,
             () = self.stop.cancelled() => false,
-            () = self.read_reports(&mut socket, patience) => false,
+            () = self.read_reports(&mut socket, patience, &resources.leader.lease) => false,
         };
         let ended = process.finish().await;
         Ok(match (has_exited, self.state.lock().killed_for.take()) {
@@ -325,11 +327,15 @@ impl Worker {
     }
 
     /// Returns when the worker is to be killed.
-    async fn read_reports(&self, socket: &mut UnixStream, patience: Duration) {
+    async fn read_reports(&self, socket: &mut UnixStream, patience: Duration, lease: &Lease) {
         loop {
             let read = timeout(patience, Report::read(socket)).await;
             let cause = match read.map(|report| report.and_then(|it| self.accept(it))) {
-                Ok(Ok(())) => continue,
+                Ok(Ok(())) => {
+                    // The next read shows whether the worker is gone or stuck.
+                    let _ = timeout(patience, socket.write_i64_le(lease.end_ms())).await;
+                    continue;
+                }
                 Ok(Err(error)) => {
                     // Usually the process is exiting, and its status will say why.
                     sleep(REPORT_HEAD_START).await;

@@ -49,6 +49,26 @@ fn a_deployment_names_the_statement_that_corrects_the_server() {
 
 #[test]
 #[ignore = "long: make test-full"]
+fn a_cascade_that_is_added_later_fails_the_job_and_its_restore() {
+    let site = Site::mysql(MYSQL_8_4, TABLE);
+    site.deploy(&sum(&site, "")).fine();
+    site.wait_for("total", "30");
+    site.execute(
+        "CREATE TABLE p (id INT PRIMARY KEY);
+         ALTER TABLE t ADD p INT, ADD CONSTRAINT owner FOREIGN KEY (p) REFERENCES p (id) ON DELETE CASCADE",
+    );
+    site.wait_for_failure("foreign key 'owner'");
+    site.service
+        .app(&["start", "app"])
+        .refuses(&["foreign key 'owner'"]);
+    site.execute("UPDATE t SET n = n + 1");
+    site.deploy_changed(&sum(&site, ", 'debezium.weir.ignore-cascades' = 'true'"))
+        .fine();
+    site.wait_for("total", "32");
+}
+
+#[test]
+#[ignore = "long: make test-full"]
 fn a_truncation_and_a_compressed_transaction_fail_the_job() {
     let site = Site::mysql(MYSQL_8_0, &format!("{TABLE} CREATE TABLE other (n INT)"));
     site.deploy(&sum(&site, "")).fine();

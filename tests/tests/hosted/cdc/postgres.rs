@@ -63,6 +63,11 @@ fn a_deployment_names_the_statement_that_corrects_the_database() {
     site.wait_for("total", "30");
     site.execute("UPDATE unrelated SET n = 2; DELETE FROM t WHERE id = 1");
     site.wait_for("total", "20");
+    site.execute("ALTER PUBLICATION dbz_publication SET (publish = 'insert, update, truncate')");
+    site.wait_for_failure("leaves out every delete");
+    site.service
+        .app(&["start", "app"])
+        .refuses(&["leaves out every delete"]);
 }
 
 #[test]
@@ -236,7 +241,13 @@ fn a_hosted_script_is_checked_too() {
     site.execute("SELECT pg_drop_replication_slot('t')");
     let _ = site.service.app(&["start", "app"]);
     site.wait_for_failure("its replication slot does not exist");
-    assert_eq!(site.replication_slots()[0]["name"], "t");
+    let slot = site.replication_slots()[0].take();
+    assert!(
+        slot["name"] == "t" && slot["retained_bytes"].is_null(),
+        "{slot}"
+    );
+    let status = site.service.app(&["status", "app"]);
+    assert!(status.fine().contains("if it exists"), "{status:?}");
 }
 
 #[test]

@@ -11,6 +11,8 @@ const MAX_CELLS: usize = 500_000;
 const MAX_UPDATES: usize = 100;
 /// If this many new rows have a value in a column, a deleted row hardly lacks it by chance.
 pub(super) const TELLING_ROWS: usize = 100;
+/// A deletion with this many values can be a bare key, however few columns the table has.
+const KEY_COLUMNS: usize = 4;
 
 #[derive(Clone, Copy, Default)]
 struct Column {
@@ -30,12 +32,13 @@ pub(super) struct History {
     is_complete: bool,
     has_overflowed: bool,
     has_unknown_deletions: bool,
-    new_rows: usize,
+    /// How many more new rows it takes to tell that a column is never blank. None in a first run, which has seen all of the job's rows.
+    lacking_rows: usize,
     updates: usize,
 }
 
 impl History {
-    pub(super) fn new(key: Vec<usize>, is_needed: Vec<bool>, is_complete: bool) -> Self {
+    pub(super) fn new(key: Vec<usize>, is_needed: Vec<bool>, is_first_run: bool) -> Self {
         let column = |is_needed| Column {
             is_needed,
             ..Column::default()
@@ -44,10 +47,10 @@ impl History {
             key,
             columns: is_needed.into_iter().map(column).collect(),
             rows: AHashMap::new(),
-            is_complete,
+            is_complete: is_first_run,
             has_overflowed: false,
             has_unknown_deletions: false,
-            new_rows: 0,
+            lacking_rows: if is_first_run { 0 } else { TELLING_ROWS },
             updates: 0,
         }
     }
@@ -74,10 +77,11 @@ impl History {
         place.filter(|_| self.has_unknown_deletions)
     }
 
-    /// The suspected column, if many rows have had a value in it, or deletions have values in at most half of the columns.
+    /// The suspected column, if enough rows have had a value in it, or deletions have no more values than a key may have.
     pub(super) fn likely_missing_column(&self) -> Option<usize> {
         let sent = self.columns.iter().filter(|column| column.was_in_deletion);
-        let is_likely = self.new_rows >= TELLING_ROWS || 2 * sent.count() <= self.columns.len();
+        let is_likely =
+            self.lacking_rows == 0 || sent.count() <= KEY_COLUMNS.max(self.columns.len() / 2);
         self.suspected_column().filter(|_| is_likely)
     }
 
@@ -91,7 +95,7 @@ impl History {
         for (column, cell) in self.columns.iter_mut().zip(&row) {
             column.was_blank_in_new_row |= cell.is_blank();
         }
-        self.new_rows += 1;
+        self.lacking_rows = self.lacking_rows.saturating_sub(1);
         let count = self.rows.len();
         if self.has_overflowed || count >= MAX_ROWS || count * row.len() >= MAX_CELLS {
             (self.has_overflowed, self.is_complete) = (true, false);

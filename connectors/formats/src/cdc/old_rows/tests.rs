@@ -36,11 +36,22 @@ impl Source {
         read: &[usize],
         restored: &[Bytes],
     ) -> Self {
-        let read = SchemaRef::new(table().project(read).unwrap());
+        Self::of_table(&table(), connector, format, key, read, restored)
+    }
+
+    fn of_table(
+        table: &SchemaRef,
+        connector: &str,
+        format: &str,
+        key: &[u32],
+        read: &[usize],
+        restored: &[Bytes],
+    ) -> Self {
+        let read = SchemaRef::new(table.project(read).unwrap());
         let context = source_context(read.clone(), 0, 1, restored);
         let spec = v1::Source {
             connector: connector.to_owned(),
-            table_schema: encode_schema(&table()),
+            table_schema: encode_schema(table),
             primary_key: key.to_vec(),
             ..Default::default()
         };
@@ -48,7 +59,7 @@ impl Source {
         let format = Format::required(&OptionReader::new("test", &options), "").unwrap();
         let format = format.for_source(&spec, &context).unwrap();
         Self {
-            decoder: format.decoder(&read, &table()).unwrap(),
+            decoder: format.decoder(&read, table).unwrap(),
             context,
         }
     }
@@ -153,16 +164,31 @@ fn columns_that_are_not_read_cause_no_error() {
 }
 
 #[test]
-fn one_blank_value_is_an_error_only_if_many_rows_have_none() {
+fn a_deletion_with_a_wide_key_is_refused_after_a_restart() {
     let deletion = r#"d {"id":900,"qty":null,"state":"new"}"#;
-    let mut source = Source::restored(KEYLESS);
-    assert_eq!(source.read(&[FIRST, deletion]), None);
-    assert!(source.warnings()[0].cause.contains("'qty'"));
-    assert_eq!(source.read(&[r#"d {"id":8,"qty":1,"state":"new"}"#]), None);
+    let reason = Source::restored(KEYLESS).read(&[deletion]).unwrap();
+    assert!(reason.contains("'qty'"), "{reason}");
+}
+
+#[test]
+fn one_blank_value_among_many_is_an_error_only_if_enough_rows_have_none() {
+    let table = schema(&["a", "b", "c", "d", "e", "f"].map(|name| (name, DataType::Int32)));
+    let open = |restored: &[Bytes]| {
+        let all = Vec::from_iter(0..table.fields().len());
+        Source::of_table(&table, "kafka", "debezium-json", KEYLESS, &all, restored)
+    };
+    let row = r#"{"a":1,"b":1,"c":1,"d":1,"e":1,"f":1}"#;
+    let insertion = format!("c {row}");
+    let deletion = r#"d {"a":2,"b":2,"c":2,"d":2,"e":2}"#;
+    let mut source = open(&[Bytes::new()]);
+    assert_eq!(source.read(&[&insertion, deletion]), None);
+    assert!(source.warnings()[0].cause.contains("'f'"));
+    assert_eq!(source.read(&[&format!("d {row}")]), None);
     assert_eq!(source.warnings(), []);
-    let mut source = Source::restored(KEYLESS);
-    assert_eq!(source.read(&[FIRST; TELLING_ROWS]), None);
+    let mut source = open(&[Bytes::new()]);
+    assert_eq!(source.read(&[insertion.as_str(); TELLING_ROWS]), None);
     assert!(source.read(&[deletion]).is_some());
+    assert!(open(&[]).read(&[deletion]).is_some());
 }
 
 #[test]

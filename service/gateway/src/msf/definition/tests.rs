@@ -218,6 +218,10 @@ fn contradictions_are_refused() {
             ResourceNotFound,
         ),
         (
+            json!({"ApplicationEncryptionConfigurationUpdate": {"KeyTypeUpdate": "CUSTOMER_MANAGED_KEY", "KeyIdUpdate": "k"}}),
+            UnsupportedOperation,
+        ),
+        (
             json!({"SqlApplicationConfigurationUpdate": {}}),
             UnsupportedOperation,
         ),

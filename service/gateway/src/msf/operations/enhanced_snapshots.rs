@@ -10,7 +10,7 @@ use crate::msf::arn::{ArnPrefix, s3_url};
 use crate::msf::constraint::{ApplicationName, Arn, Name, Text};
 use crate::msf::error::{Error, Exception};
 use crate::msf::history::OperationStatus;
-use crate::msf::model::SnapshotMode;
+use crate::msf::model::{Encryption, SnapshotMode};
 use crate::msf::paging::Paging;
 use crate::msf::precondition::in_status;
 use crate::msf::snapshot::{self, Enhanced, Initiator, SnapshotOperation, SnapshotStatus};
@@ -18,6 +18,8 @@ use crate::msf::tags::{self, Tags};
 use crate::msf::wire::check_creation_time;
 
 type SnapshotName = Name<100>;
+
+const ENCRYPTION: &str = "DestinationEncryptionConfiguration";
 
 /// An empty name selects all.
 async fn select(call: &Call, name: &str) -> Result<Vec<Enhanced>, Error> {
@@ -124,6 +126,7 @@ fn description(given: Option<Text<0, 1024>>) -> Result<String, Error> {
 pub struct Import {
     snapshot_name: SnapshotName,
     import_source_configuration: Source,
+    destination_encryption_configuration: Option<Encryption>,
     snapshot_description: Option<Text<0, 1024>>,
     tags: Option<Tags>,
 }
@@ -139,6 +142,10 @@ struct Source {
 }
 
 pub async fn import(call: &Call, input: Import) -> Answer {
+    Encryption::check(
+        input.destination_encryption_configuration.as_ref(),
+        ENCRYPTION,
+    )?;
     let request = v1::ImportSnapshotRequest {
         profile: call.profile_of("ImportRoleArn", &input.import_source_configuration.role)?,
         request_id: call.request_id.clone(),
@@ -219,6 +226,8 @@ struct Destination {
     _role: Arn,
     #[serde(rename = "DestinationS3PrefixLocation")]
     location: PrefixLocation,
+    #[serde(rename = "DestinationEncryptionConfiguration")]
+    encryption: Option<Encryption>,
 }
 
 #[derive(Deserialize)]
@@ -241,6 +250,10 @@ impl PrefixLocation {
 }
 
 pub async fn export(call: &Call, input: Export) -> Answer {
+    Encryption::check(
+        input.export_destination_configuration.encryption.as_ref(),
+        ENCRYPTION,
+    )?;
     let destination = input.export_destination_configuration.location.url()?;
     let found = find(call, &input.snapshot_name.0).await?;
     let request = v1::ExportSnapshotRequest {

@@ -7,10 +7,10 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import org.apache.flink.runtime.jobgraph.OperatorID;
-import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.ArrayNode;
-import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.ObjectNode;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
+import weir.host.bridge.Messages.CdcAnswer;
+import weir.host.bridge.Messages.TableConnection;
 import weir.host.cdc.Catalog.Phase;
 
 /** Checks the databases of a job's sources before it is deployed, and before it starts. */
@@ -19,10 +19,12 @@ public final class CdcChecks {
 
   private CdcChecks() {}
 
-  /** Adds a TableConnection for each source. Changes nothing unless {@code dropsSlots} is set. */
-  public static void answer(Collection<CdcSource> sources, boolean dropsSlots, ArrayNode results) {
+  /** Changes nothing unless {@code dropsSlots} is set. */
+  public static CdcAnswer answer(Collection<CdcSource> sources, boolean dropsSlots) {
+    CdcAnswer answer = new CdcAnswer();
     for (CdcSource source : sources) {
-      ObjectNode result = results.addObject().put("table", source.name());
+      TableConnection result = new TableConnection().table(source.name());
+      answer.addToConnections(result);
       if (dropsSlots && source.replicationSlot().isEmpty()) {
         continue;
       }
@@ -30,14 +32,15 @@ public final class CdcChecks {
         if (dropsSlots) {
           catalog.dropSlot();
         } else {
-          result.put("error", String.join("; ", catalog.check(Phase.DEPLOYMENT)));
+          result.error(String.join("; ", catalog.check(Phase.DEPLOYMENT)));
         }
       } catch (CdcException refusal) {
-        result.put("error", refusal.getMessage()).put("is_fatal", true);
+        result.error(refusal.getMessage()).isFatal(true);
       } catch (SQLException failure) {
-        result.put("error", explain(failure)).put("is_fatal", true);
+        result.error(explain(failure)).isFatal(true);
       }
     }
+    return answer;
   }
 
   /** Also publishes the captured tables. */

@@ -15,10 +15,11 @@ import java.util.zip.ZipOutputStream;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import weir.host.cdc.Patch.Hook;
+import weir.host.python.BeamPorts;
 
 /**
- * Makes Flink CDC call the hooks of this package. Neither it, Debezium nor their drivers have
- * options for what those do.
+ * Makes Flink CDC call the hooks of this package, and PyFlink that of {@link BeamPorts}. Neither
+ * they nor their libraries have options for what those do.
  */
 public final class CdcPatches {
   private static final Logger LOG = LoggerFactory.getLogger(CdcPatches.class);
@@ -110,6 +111,17 @@ public final class CdcPatches {
                   "poll",
                   binlog("completeKeyChange", 0))));
 
+  private static final Group PYFLINK =
+      new Group(
+          "pyflink",
+          "org.apache.flink.python.PythonOptions",
+          List.of(
+              Patch.beforeCall(
+                  "org.apache.beam.sdk.fn.server.ServerFactory$InetSocketAddressServerFactory",
+                  "createServer",
+                  "build",
+                  new Hook(BeamPorts.class, "guard"))));
+
   private CdcPatches() {}
 
   private static Hook positions(String name, int... variables) {
@@ -120,10 +132,10 @@ public final class CdcPatches {
     return new Hook(Binlog.class, name, variables);
   }
 
-  /** A jar to put before these, if they have one of the connectors. */
+  /** A jar to put before these, if they have one of the connectors or PyFlink. */
   public static Optional<Path> write(List<Path> jars, Path directory) throws IOException {
     Map<String, byte[]> entries = new TreeMap<>();
-    for (Group group : List.of(POSTGRES, MYSQL)) {
+    for (Group group : List.of(POSTGRES, MYSQL, PYFLINK)) {
       if (find(jars, group.className().replace('.', '/') + ".class").isPresent()) {
         entries.putAll(patch(group, jars));
       }

@@ -57,14 +57,15 @@ final class MysqlCatalog extends Catalog {
       checkVariables();
     }
     List<String> warnings = new ArrayList<>();
-    if (phase == Phase.RUNNING) {
-      return warnings;
+    if (phase != Phase.RUNNING) {
+      checkPrivileges();
     }
-    checkPrivileges();
     for (List<String> table : tables) {
-      warnings.addAll(checkTable(table.get(0), table.get(1)));
+      if (phase != Phase.RUNNING) {
+        warnings.addAll(checkTable(table.get(0), table.get(1)));
+      }
       if (source.readsChanges() && !settings.isOn(SourceSettings.IGNORE_CASCADES)) {
-        warnings.addAll(checkCascades(table.get(0), table.get(1), phase));
+        warnings.addAll(checkCascades(table.get(0), table.get(1)));
       }
     }
     return warnings;
@@ -136,9 +137,8 @@ final class MysqlCatalog extends Catalog {
     return warnings;
   }
 
-  /** A job with state continues with a warning, so that an upgrade of Weir does not stop it. */
-  private List<String> checkCascades(String database, String table, Phase phase)
-      throws SQLException {
+  /** A program that decodes the changes itself gets only a warning. */
+  private List<String> checkCascades(String database, String table) throws SQLException {
     List<String> problems =
         rows(
                 """
@@ -163,7 +163,7 @@ final class MysqlCatalog extends Catalog {
                         .formatted(key.get(0), database, table))
             .distinct()
             .toList();
-    if (!problems.isEmpty() && settings.isTable() && phase != Phase.RESTORE) {
+    if (!problems.isEmpty() && settings.isTable()) {
       throw new CdcException(
           "%s. Make the key RESTRICT, or set 'debezium.%s' = 'true' if it never cascades.",
           problems.get(0), SourceSettings.IGNORE_CASCADES);

@@ -80,7 +80,7 @@ final class PostgresCatalog extends Catalog {
               + " Start without state, and with empty result tables.");
     }
     if (phase != Phase.RUNNING) {
-      checkPluginOfSlot();
+      checkPlugin();
     }
     if (isNew(phase)) {
       checkSlot();
@@ -209,7 +209,7 @@ final class PostgresCatalog extends Catalog {
     return phase == Phase.DEPLOYMENT || phase == Phase.FIRST_START;
   }
 
-  private void checkPluginOfSlot() throws SQLException {
+  private void checkPlugin() throws SQLException {
     for (String plugin :
         values(
             "SELECT plugin FROM pg_replication_slots WHERE slot_name = ? AND plugin IS NOT NULL",
@@ -221,6 +221,12 @@ final class PostgresCatalog extends Catalog {
             plugin);
       }
     }
+    if (!settings.usesPgoutput() && settings.needsEveryRow()) {
+      throw new CdcException(
+          "the plugin '%s' reports no truncation. Accept that with 'debezium.skipped.operations' ="
+              + " 't', or set 'decoding.plugin.name' = 'pgoutput', which needs a new slot.",
+          settings.plugin());
+    }
   }
 
   private void checkSlot() throws SQLException {
@@ -229,12 +235,6 @@ final class PostgresCatalog extends Catalog {
     }
     if (settings.usesPgoutput() || retainedBytes().isPresent()) {
       return;
-    }
-    if (settings.needsEveryRow()) {
-      throw new CdcException(
-          "the plugin '%s' reports no truncation. Set 'decoding.plugin.name' = 'pgoutput', or"
-              + " accept that with 'debezium.skipped.operations' = 't'.",
-          settings.plugin());
     }
     try {
       // Nothing else loads a plugin. This slot ends with the connection.

@@ -34,9 +34,7 @@ final class Publication {
   /** Returns warnings. */
   List<String> check(List<Table> tables, Phase phase) throws SQLException {
     if (!settings.usesPgoutput()) {
-      String warning =
-          "plugin '%s' does not report a truncation; set 'decoding.plugin.name' = 'pgoutput'";
-      return settings.needsEveryRow() ? List.of(warning.formatted(settings.plugin())) : List.of();
+      return List.of();
     }
     if (phase == Phase.FIRST_START || phase == Phase.RESTORE) {
       // The end of the connection releases it.
@@ -62,7 +60,7 @@ final class Publication {
     if (!missing.isEmpty()) {
       publish(missing, exists, mode.isEmpty(), phase);
     }
-    return exists ? checkOperations(phase) : List.of();
+    return exists ? checkOperations() : List.of();
   }
 
   private void publish(List<Table> tables, boolean exists, boolean mayChange, Phase phase)
@@ -169,13 +167,13 @@ final class Publication {
     return !answers.contains("false");
   }
 
-  /** A job with state continues with a warning. */
-  private List<String> checkOperations(Phase phase) throws SQLException {
+  /** A program that decodes the changes itself gets only a warning. */
+  private List<String> checkOperations() throws SQLException {
     List<String> warnings = new ArrayList<>();
     for (String operation : List.of("insert", "update", "delete", "truncate")) {
       String code = operation.equals("insert") ? "c" : operation.substring(0, 1);
       if (attribute("pub" + operation).equals(Optional.of("false")) && !settings.skips(code)) {
-        if (settings.isTable() && PostgresCatalog.isNew(phase)) {
+        if (settings.isTable()) {
           throw new CdcException(
               "publication '%s' leaves out every %s. Add that to its 'publish' parameter, or add"
                   + " '%s' to 'debezium.skipped.operations'.",
