@@ -332,7 +332,12 @@ impl TaskManagerControl for FakeTaskManager {
         if request.completed {
             self.seen.completed(request.checkpoint_id);
         }
-        Ok(Response::new(v1::NotifyCheckpointResponse::default()))
+        let fence = request.fence.unwrap_or_default();
+        let running = self.running.lock();
+        let subtasks = running.get(&(fence.job_id, fence.attempt));
+        Ok(Response::new(v1::NotifyCheckpointResponse {
+            committed_subtasks: subtasks.map(|subtasks| subtasks.len() as u32),
+        }))
     }
 
     async fn cancel(&self, request: Request<v1::CancelRequest>) -> Answer<v1::CancelResponse> {
