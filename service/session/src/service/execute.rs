@@ -201,8 +201,12 @@ impl Execution {
     async fn query(&self, query: Query, delivery: Delivery, turn: Turn) -> Result {
         let (cluster, mut status) = (&self.caller.cluster, query.status);
         status.set_state(State::Running);
-        let start =
-            RunningQuery::start(cluster, query.graph, query.row_limit, QUERY_REQUEST_PREFIX);
+        // A local session outlives the leader.
+        let prefix = match self.caller.local {
+            Some(_) => "",
+            None => QUERY_REQUEST_PREFIX,
+        };
+        let start = RunningQuery::start(cluster, query.graph, query.row_limit, prefix);
         let Some(mut running) = start.await? else {
             self.operation.start(status, query.layouts, None);
             return Ok(());
