@@ -28,7 +28,7 @@ pub fn refuse(refusal: &Refusal) -> Response {
     response
 }
 
-/// The response for a failed call. Weir's own metadata, such as `weir-refusal`, becomes headers.
+/// The response for a failed call. Weir's own metadata, such as `weir-leader`, becomes headers.
 pub fn failure(status: &Status) -> Response {
     let (code, http_status) = describe(status.code());
     let http_status = StatusCode::from_u16(http_status).unwrap_or(StatusCode::BAD_GATEWAY);
