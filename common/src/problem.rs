@@ -10,7 +10,7 @@ use std::fmt;
 
 pub use code::ErrorCode;
 pub use remedy::{ACCEPT_INEXACT, Action, Remedy};
-pub use wire::{DETAIL_TYPE, REFUSAL_KEY, add_details};
+pub use wire::{DETAIL_TYPE, add_details};
 
 /// It displays as the place followed by the message.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -9,8 +9,6 @@ use super::{Action, ErrorCode, Place, Problem, Remedy, with_causes};
 
 /// The full name of [`v1::ErrorDetail`].
 pub const DETAIL_TYPE: &str = "weir.v1.ErrorDetail";
-/// The metadata entry in which `ApplicationService` names the cause of a refusal.
-pub const REFUSAL_KEY: &str = "weir-refusal";
 /// Clients limit the size of metadata, so the details do not repeat a longer message.
 const REPEATED_MESSAGE_BYTES_MAX: usize = 1024;
 
@@ -100,14 +98,8 @@ impl From<&Status> for Problem {
             status.message().to_owned(),
             std::error::Error::source(status),
         );
-        let refusal = status.metadata().get(REFUSAL_KEY);
-        let refusal = refusal.and_then(|name| ErrorCode::from_name(name.to_str().ok()?));
-        let fallback = refusal.unwrap_or_else(|| ErrorCode::of_status(status.code()));
-        let problem = match detail_of(status) {
-            Some(detail) => Self::from_parts(&text, Some(&detail), fallback),
-            None => Self::new(fallback, &text).beginning_with(position_of_0_1(&text)),
-        };
-        problem.with_status(status.code())
+        let fallback = ErrorCode::of_status(status.code());
+        Self::from_parts(&text, detail_of(status).as_ref(), fallback).with_status(status.code())
     }
 }
 
@@ -133,15 +125,6 @@ fn detail_of(status: &Status) -> Option<v1::ErrorDetail> {
     let mut details = details.into_iter();
     let detail = details.find(|any| any.type_url.rsplit('/').next() == Some(DETAIL_TYPE))?;
     v1::ErrorDetail::decode(detail.value.as_slice()).ok()
-}
-
-/// Job managers of version 0.1 send no details.
-fn position_of_0_1(text: &str) -> Option<Place> {
-    let (line, rest) = text.strip_prefix("line ")?.split_once(", column ")?;
-    Some(Place::Position {
-        line: line.parse().ok()?,
-        column: rest.split_once(':')?.0.parse().ok()?,
-    })
 }
 
 #[cfg(test)]
@@ -173,18 +156,6 @@ mod tests {
             };
             assert_eq!(through_headers(problem.clone().into()), problem);
         }
-    }
-
-    #[test]
-    fn an_error_of_an_earlier_release_has_a_code_and_a_position() {
-        let mut status = Status::invalid_argument("line 2, column 7: unknown table 't'");
-        assert_eq!(through_headers(status.clone()).code, ErrorCode::Invalid);
-        let metadata = status.metadata_mut();
-        metadata.insert(REFUSAL_KEY, "invalid-code".parse().unwrap());
-        let problem = through_headers(status);
-        assert_eq!(problem.code, ErrorCode::InvalidCode);
-        assert_eq!(problem.position(), Some((2, 7)));
-        assert_eq!(problem.message, "unknown table 't'");
     }
 
     #[test]

@@ -516,8 +516,6 @@ fn find(
 }
 
 fn check_application_name(name: &str) -> Result<(), Status> {
-    spec::check_name(name).map_err(|error| {
-        let problem = SpecError::new(&["name"], error.to_string());
-        errors::refusal_status(problem.into())
-    })
+    spec::check_name(name)
+        .map_err(|error| Problem::from(SpecError::new(&["name"], error.to_string())).into())
 }

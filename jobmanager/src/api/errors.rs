@@ -1,10 +1,9 @@
 //! The gRPC statuses of the errors of the other layers.
 
-use tonic::metadata::MetadataValue;
 use tonic::{Code, Status};
 use weir_application::reconcile::Refusal;
 use weir_client::{LeaderChange, name_leader};
-use weir_common::problem::{ErrorCode, Problem, REFUSAL_KEY};
+use weir_common::problem::Problem;
 use weir_planning::Error as PlanningError;
 
 use crate::application::RequestError;
@@ -12,7 +11,6 @@ use crate::cluster::membership::ChangeError;
 use crate::job::JobError;
 use crate::leadership::leader::NotLeader;
 use crate::raft::ProposeError;
-use crate::storage::backup::BackupError;
 use crate::storage::files::StorageError;
 
 impl From<NotLeader> for Status {
@@ -52,11 +50,9 @@ impl From<RequestError> for Status {
         match error {
             RequestError::Refused(refusal) => {
                 let status = code_of(&refusal);
-                refusal_status(Problem::from(refusal).with_status(status))
+                Problem::from(refusal).with_status(status).into()
             }
-            RequestError::Rejected(problem) => refusal_status(problem),
             RequestError::Storage(error) => error.into(),
-            RequestError::Backup(error @ BackupError::Taken(_)) => refusal_status(error.into()),
             RequestError::Backup(error) => Problem::from(error).into(),
             RequestError::Log(error) => propose_status(&error),
             RequestError::Failed(problem) => problem.into(),
@@ -123,29 +119,16 @@ fn code_of(refusal: &Refusal) -> Code {
     }
 }
 
-/// The status of a refused request, which also names its code in the metadata.
-pub fn refusal_status(problem: Problem) -> Status {
-    let reason = problem.code;
-    naming(problem.into(), reason)
-}
-
 pub fn planning_status(error: PlanningError) -> Status {
     match error {
-        PlanningError::InvalidSpec(error) => refusal_status(error.into()),
-        // The planner's more specific code stays in the details.
-        PlanningError::InvalidCode(problem) => naming(problem.into(), ErrorCode::InvalidCode),
+        PlanningError::InvalidSpec(error) => Problem::from(error).into(),
         PlanningError::Refused(refusal) => refused(refusal),
-        PlanningError::Rejected(problem) => refusal_status(problem),
         PlanningError::Storage(error) => StorageError::from(error).into(),
         PlanningError::CorruptBundle { .. } => Status::data_loss(error.to_string()),
-        PlanningError::Failed(problem) => problem.into(),
+        PlanningError::InvalidCode(problem)
+        | PlanningError::Rejected(problem)
+        | PlanningError::Failed(problem) => problem.into(),
     }
-}
-
-fn naming(mut status: Status, reason: ErrorCode) -> Status {
-    let value = MetadataValue::from_static(reason.name());
-    status.metadata_mut().insert(REFUSAL_KEY, value);
-    status
 }
 
 pub fn refused(refusal: Refusal) -> Status {

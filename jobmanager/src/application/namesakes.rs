@@ -54,7 +54,7 @@ pub async fn check(
         .unwrap_or(Err(timed_out))
         .map_err(StorageError::NotWritable)?;
     if let Some(Unreadable { error, .. }) = unreadable.first().filter(|_| chosen.is_none()) {
-        return Err(RequestError::Rejected(refusal(&format!(
+        return Err(RequestError::Failed(refusal(&format!(
             "the storage may have state of application '{name}': {error}"
         ))));
     }
@@ -78,7 +78,7 @@ pub async fn check(
                 let message = format!(
                     "the deleted application '{name}' has left its state in {path}; to continue from that snapshot, {remedy}"
                 );
-                return Err(RequestError::Rejected(refusal(&message).marking(remedy)));
+                return Err(RequestError::Failed(refusal(&message).marking(remedy)));
             }
         } else if backup.latest_state().is_some()
             && (backup.is_recovering || !applications.term.view().continues(backup))
@@ -96,7 +96,7 @@ pub async fn check(
                     .await
                     .map_err(BackupError::from)?
             {
-                return Err(RequestError::Rejected(refusal(&format!(
+                return Err(RequestError::Failed(refusal(&format!(
                     "{message}; to continue from it, run `weir cluster recover`"
                 ))));
             }

@@ -136,7 +136,7 @@ async fn check_lost(
                 "{} is still running; to take over anyway, run `weir cluster recover --from-cluster {id}`",
                 backup.describe_owner(&own_id)
             );
-            return Err(RequestError::Rejected(Problem::new(
+            return Err(RequestError::Failed(Problem::new(
                 ErrorCode::OtherCluster,
                 message,
             )));
@@ -199,7 +199,7 @@ async fn survey(
     }
     let selection = select(&applications.term.view(), found, wanted);
     let selection = selection.map_err(|error| {
-        RequestError::Rejected(Problem::new(ErrorCode::Invalid, error.to_string()))
+        RequestError::Failed(Problem::new(ErrorCode::Invalid, error.to_string()))
     })?;
     response.catalog_entries = selection
         .catalogs

@@ -12,16 +12,12 @@ pub enum RequestError {
     /// The application's record does not allow the request.
     #[error(transparent)]
     Refused(#[from] Refusal),
-    /// Any other refusal that has a code of its own.
-    #[error(transparent)]
-    Rejected(Problem),
     #[error(transparent)]
     Storage(#[from] StorageError),
     #[error(transparent)]
     Backup(#[from] BackupError),
     #[error(transparent)]
     Log(#[from] ProposeError),
-    /// Has only a general cause, such as an outage or a missing permission.
     #[error(transparent)]
     Failed(Problem),
 }
@@ -36,7 +32,7 @@ impl RequestError {
             Self::Refused(_) => return false,
             Self::Storage(error) => error.into(),
             Self::Backup(error) => error.into(),
-            Self::Rejected(problem) | Self::Failed(problem) => problem,
+            Self::Failed(problem) => problem,
         };
         problem.status == ErrorCode::Unavailable.status()
     }
