@@ -3,10 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::LazyLock;
 
 use regex::Regex;
 use serde::Deserialize;
 use weir_tests::hosted::{repository, succeed};
+
+use crate::compatibility::release::files;
 
 /// The planner and the managers.
 const CORE: [&str; 4] = [
@@ -308,6 +311,93 @@ fn an_edit_to_a_connector_recompiles_neither_the_planner_nor_a_manager() {
         .map(|dependency| dependency.name.as_str());
     let for_tests = workspace.with_dependencies(for_tests);
     assert!(!for_tests.contains("weir-connectors-kafka"), "{advice}");
+}
+
+/// The files that may compare a version with anything but the newest one, by the beginning of their paths.
+const VERSION_CHECKS: [&str; 6] = [
+    "engine/upgrade/",
+    "jobmanager/src/raft/meta/",
+    // For rolling upgrades: these raise the cluster version, and keep a job on the task managers that can run it.
+    "jobmanager/src/raft/upgrade.rs",
+    "jobmanager/src/raft/driver.rs",
+    "jobmanager/src/cluster/members/slots.rs",
+    "engine/edits/src/backfill/assemble.rs",
+];
+
+fn tests_a_version(line: &str) -> bool {
+    static TEST: LazyLock<Regex> = LazyLock::new(|| {
+        let version = r"(format|graph|cluster)_version(\(\))?";
+        let operator = r"( [<>]=? | [=!]= )";
+        let numbered = r"CLUSTER_VERSION_\d|\b\w+_GRAPH_(VERSION|FORMAT)\b";
+        let pattern = format!(
+            r"{version}({operator}|\.(max|min)\()|{operator}[\w.]*{version}|match [\w.]*{version}|{numbered}"
+        );
+        Regex::new(&pattern).unwrap()
+    });
+    // Refusing what is newer than this release needs no knowledge of older ones.
+    let newest = ["JOB_GRAPH_VERSION", "FORMAT_VERSION", "MAX_CLUSTER_VERSION"];
+    TEST.is_match(line) && !newest.iter().any(|name| line.contains(name))
+}
+
+#[test]
+fn only_the_upgrade_knows_earlier_versions() {
+    let workspace = Workspace::read();
+    let mut found = Vec::new();
+    // Iceberg's tables have format versions of their own.
+    for package in workspace
+        .packages
+        .iter()
+        .filter(|package| package.name != "weir-connectors-iceberg")
+    {
+        let source = package.manifest_path.with_file_name("src");
+        for file in source
+            .exists()
+            .then(|| files(&source))
+            .into_iter()
+            .flatten()
+        {
+            let path = file
+                .strip_prefix(&workspace.workspace_root)
+                .unwrap()
+                .to_str()
+                .unwrap();
+            let is_exempt = VERSION_CHECKS
+                .iter()
+                .any(|allowed| path.starts_with(allowed));
+            if is_exempt || path.contains("tests") || !path.ends_with(".rs") {
+                continue;
+            }
+            let text = std::fs::read_to_string(&file).unwrap();
+            let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap();
+            let lines = code
+                .lines()
+                .map(str::trim)
+                .filter(|line| !line.starts_with("//"));
+            found.extend(
+                lines
+                    .filter(|line| tests_a_version(line))
+                    .map(|line| format!("{path}: {line}")),
+            );
+        }
+    }
+    assert!(found.is_empty(), "see engine/upgrade/README.md: {found:#?}");
+}
+
+#[test]
+fn a_test_of_a_version_is_found_in_every_spelling() {
+    for line in [
+        "if graph.format_version >= 2 {",
+        "if 2 == graph.format_version {",
+        "graph.format_version = graph.format_version.max(3);",
+        "match view.cluster_version() {",
+        "view.require_version(CLUSTER_VERSION_3)",
+        "const REPLAY_GRAPH_VERSION: u32 = 3;",
+    ] {
+        assert!(tests_a_version(line), "{line}");
+    }
+    assert!(!tests_a_version(
+        "if graph.format_version > JOB_GRAPH_VERSION {"
+    ));
 }
 
 /// Otherwise `cargo install --git` would need the package's name. Other programs are examples.

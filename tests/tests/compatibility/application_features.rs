@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use weir_tests::rows::fold_debezium;
 
 use crate::compatibility::release::{
-    copy, entries, files, fixtures, json_values, name, write, write_lines,
+    copy, data, entries, files, fixtures, json_values, name, write, write_lines,
 };
 use crate::compatibility::site::{OUTPUT, RECORDING_HOST, STORAGE, Site};
 
@@ -66,6 +66,23 @@ impl Sums {
             site.environment.push(variable);
         }
         Self { site, feature }
+    }
+
+    fn resumed(feature: Feature, origin: Origin, fixture: &Path) -> Self {
+        let mut sums = Self::new(feature);
+        sums.site.load(fixture);
+        sums.site.write_as_read("input/1.csv");
+        sums.remove_leases();
+        if origin == Origin::Backup {
+            std::fs::remove_dir_all(sums.site.path("jobmanager")).unwrap();
+        }
+        sums.start("127.0.0.1");
+        if origin == Origin::Backup {
+            let report = sums.call(&["cluster", "recover"]).remove(0);
+            let resumes = report["applications"][0]["action"] == "resume";
+            assert_eq!(resumes, feature != Feature::UncertainCheckpoint, "{report}");
+        }
+        sums
     }
 
     fn start(&mut self, host: &str) {
@@ -245,19 +262,7 @@ pub fn record(feature: Feature, fixture: &Path) {
 }
 
 pub fn resume(feature: Feature, origin: Origin, fixture: &Path) {
-    let mut sums = Sums::new(feature);
-    sums.site.load(fixture);
-    sums.site.write_as_read("input/1.csv");
-    sums.remove_leases();
-    if origin == Origin::Backup {
-        std::fs::remove_dir_all(sums.site.path("jobmanager")).unwrap();
-    }
-    sums.start("127.0.0.1");
-    if origin == Origin::Backup {
-        let report = sums.call(&["cluster", "recover"]).remove(0);
-        let resumes = report["applications"][0]["action"] == "resume";
-        assert_eq!(resumes, feature != Feature::UncertainCheckpoint, "{report}");
-    }
+    let sums = Sums::resumed(feature, origin, fixture);
     match (feature, origin) {
         (Feature::Backfill, Origin::RaftLog) => complete_backfill(&sums),
         (Feature::Backfill, Origin::Backup) => repeat_backfill(&sums),
@@ -320,22 +325,51 @@ fn check(feature: Feature, origin: Origin) {
     }
 }
 
+/// This release plans the script differently.
 #[test]
+fn deploying_the_unchanged_script_of_0_3_0_restarts_no_job() {
+    let feature = Feature::UncertainCheckpoint;
+    let sums = Sums::resumed(
+        feature,
+        Origin::RaftLog,
+        &data().join("release-0.3.0").join(feature.fixture()),
+    );
+    choose_state(&sums);
+    let identity = || {
+        let status = sums.status();
+        let job = &status["job"];
+        assert!(
+            job["job_id"].is_string() && job["restarts"].is_u64(),
+            "{status}"
+        );
+        json!([status["version"], job["job_id"], job["restarts"]])
+    };
+    let before = identity();
+    sums.deploy(DIVISOR, &[]);
+    sums.process(4, DIVISOR);
+    assert_eq!(identity(), before);
+}
+
+#[test]
+#[ignore = "long: make test-full"]
 fn a_backfill_completes_from_the_raft_log() {
     check(Feature::Backfill, Origin::RaftLog);
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_backfill_can_be_repeated_after_a_recovery() {
     check(Feature::Backfill, Origin::Backup);
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_profile_is_kept_in_the_raft_log() {
     check(Feature::Profile, Origin::RaftLog);
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_profile_is_kept_in_the_backup() {
     check(Feature::Profile, Origin::Backup);
 }
@@ -346,11 +380,13 @@ fn skipped_records_are_kept_in_the_raft_log() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn skipped_records_are_kept_in_the_backup() {
     check(Feature::SkippedRecord, Origin::Backup);
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn an_uncertain_checkpoint_is_kept_in_the_raft_log() {
     check(Feature::UncertainCheckpoint, Origin::RaftLog);
 }

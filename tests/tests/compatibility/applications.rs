@@ -77,6 +77,15 @@ pub fn resume(fixture: &Path) {
     // Its task manager is gone, which counts as a failure of the new version.
     assert_eq!(status["operation"]["rolled_back"], true, "{status}");
     process(&site, 3);
+    let job = || {
+        query(&site, "status")[0]["job"]["job_id"]
+            .as_str()
+            .unwrap()
+            .to_owned()
+    };
+    let running = job();
+    deploy(&site, "b", "500ms", &[]);
+    assert_eq!(job(), running, "the unchanged script has restarted the job");
     site.call(&["app", "rollback", "counts"]);
     process(&site, 4);
     let mut rows = site.output();

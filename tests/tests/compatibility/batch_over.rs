@@ -1,21 +1,17 @@
-//! A savepoint of a batch job from before OVER had its own batch operator.
+//! A savepoint of a batch job from before OVER had its own batch operator. The state decides how the script is planned.
 
-use crate::compatibility::release::{fixtures, read};
+use crate::compatibility::release::{fixtures, read, write};
 use crate::compatibility::site::{Site, resumed};
 
-/// A site with the savepoint, and its job with more settings and a faster source.
-fn job(settings: &str) -> (Site, String) {
-    let site = Site::new();
+/// A site with the savepoint, and its job with a faster source.
+fn job(site: &Site) -> String {
     site.load(&fixtures("batch_over")[0]);
     let job = read(&site.path("job.sql"));
-    let job = job.replace("'rows-per-second' = '10'", "'rows-per-second' = '10000'");
-    (site, resumed(2, &format!("{settings}{job}")))
+    job.replace("'rows-per-second' = '10'", "'rows-per-second' = '10000'")
 }
 
-#[test]
-fn resumes_with_the_legacy_setting() {
-    let (site, script) = job("SET 'table.exec.legacy-batch-over' = 'true';");
-    site.sql(&script).fine();
+#[track_caller]
+fn assert_output(site: &Site) {
     let mut expected = Vec::new();
     for n in 1..=200 {
         let by_time: i64 = (1..=n).sum();
@@ -30,13 +26,18 @@ fn resumes_with_the_legacy_setting() {
 }
 
 #[test]
-fn is_refused_with_the_name_of_the_setting_even_if_state_may_be_dropped() {
+fn the_script_resumes_with_all_state_even_if_that_may_be_dropped() {
+    let site = Site::new();
     let may_drop = "SET 'execution.state-recovery.ignore-unclaimed-state' = 'true';";
-    for settings in ["", may_drop] {
-        let (site, script) = job(settings);
-        let said = site.sql(&script);
-        assert_ne!(said.code, Some(0));
-        let advice = "set 'table.exec.legacy-batch-over' = 'true'";
-        assert!(said.err.contains(advice), "{}", said.err);
-    }
+    site.sql(&resumed(2, &format!("{may_drop}{}", job(&site))))
+        .fine();
+    assert_output(&site);
+}
+
+#[test]
+fn a_job_manager_plans_the_script_in_the_same_way() {
+    let site = Site::with_cluster();
+    write(&site.path("resumed.sql"), resumed(2, &job(&site)));
+    site.call(&["job", "run", "resumed.sql", "--wait"]);
+    assert_output(&site);
 }

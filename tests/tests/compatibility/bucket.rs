@@ -32,6 +32,16 @@ pub fn upload(s3: &Service, directory: &Path, prefix: &str) {
     }
 }
 
+/// Stores a file as the only part of an upload that stays pending. Returns the upload's ID.
+pub fn begin_upload(s3: &Service, key: &str, file: &Path) -> String {
+    let created = said(curl(s3, &format!("/{key}?uploads=")).args(["-X", "POST"]));
+    let (_, rest) = created.fine().split_once("<UploadId>").unwrap();
+    let (id, _) = rest.split_once('<').unwrap();
+    let mut part = curl(s3, &format!("/{key}?partNumber=1&uploadId={id}"));
+    said(part.arg("-T").arg(file)).fine();
+    id.to_owned()
+}
+
 /// The reverse of [`upload`].
 pub fn download(s3: &Service, prefix: &str, directory: &Path) {
     let listing = said(&mut curl(s3, "?list-type=2"));

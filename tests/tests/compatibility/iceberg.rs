@@ -188,6 +188,7 @@ pub fn resume_mixed(fixture: &Path) {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn the_built_in_sink_commits_the_files_of_its_savepoint_once() {
     for fixture in fixtures("iceberg/built_in_sink") {
         resume_sink(&fixture);

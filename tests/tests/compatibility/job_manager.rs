@@ -118,6 +118,7 @@ pub fn resume(fixture: &Path) {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_running_job_resumes_from_the_raft_log() {
     fixtures("jobmanager/log").iter().for_each(|it| resume(it));
 }

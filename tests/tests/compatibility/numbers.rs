@@ -6,7 +6,7 @@ use std::path::Path;
 use crate::compatibility::release::{copy, write, write_lines};
 use crate::compatibility::site::{ALREADY_READ, Site, parallel, resumed};
 
-const BEFORE: u64 = 15;
+pub const BEFORE: u64 = 15;
 pub const COUNT: u64 = 30;
 
 fn source(options: &str) -> String {

@@ -5,7 +5,7 @@ use std::process::Command;
 
 use weir_tests::hosted::succeed;
 
-use crate::compatibility::release::{checkout, first_existing};
+use crate::compatibility::release::checkout;
 
 /// An interpreter with the package's dependencies.
 pub fn interpreter() -> PathBuf {
@@ -15,7 +15,7 @@ pub fn interpreter() -> PathBuf {
 
 /// The value of `PYTHONPATH`.
 pub fn package(source: &Path) -> PathBuf {
-    first_existing(source, &["languages/python/src", "python/src"])
+    source.join("languages/python/src")
 }
 
 /// The variables with which a task manager runs functions on this checkout's package.

@@ -13,26 +13,11 @@ pub fn checkout() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
 }
 
-/// The directory of every release.
-pub fn releases() -> Vec<PathBuf> {
-    let mut releases = entries(&data());
-    releases.retain(|path| name(path).starts_with("release-"));
-    assert!(!releases.is_empty(), "no release has fixtures");
-    releases
-}
-
-/// The first of several paths that a source tree has, because its layout differs between releases.
-pub fn first_existing(source: &Path, paths: &[&str]) -> PathBuf {
-    let mut candidates = paths.iter().map(|path| source.join(path));
-    let found = candidates.find(|path| path.exists());
-    found.unwrap_or_else(|| panic!("{} has none of {paths:?}", source.display()))
-}
-
-/// One fixture, from every release and every `format-VERSION` directory that has it.
+/// One fixture, from every `release-VERSION` and `format-VERSION` directory that has it.
 pub fn fixtures(path: &str) -> Vec<PathBuf> {
     let mut directories = entries(&data());
-    directories.retain(|path| name(path).starts_with("format-"));
-    directories.extend(releases());
+    directories
+        .retain(|path| name(path).starts_with("format-") || name(path).starts_with("release-"));
     let mut found: Vec<PathBuf> = directories.iter().map(|dir| dir.join(path)).collect();
     found.retain(|path| path.exists());
     assert!(!found.is_empty(), "no release has the fixture {path}");

@@ -139,7 +139,9 @@ impl Site {
         let roles = ["jobmanager", "taskmanager"];
         for (role, metrics) in roles.into_iter().zip(&self.metrics_addresses) {
             let mut command = self.command();
-            command.arg(role).env("WEIR_METRICS_ADDRESS", metrics);
+            command
+                .args(["cluster", role])
+                .env("WEIR_METRICS_ADDRESS", metrics);
             let log = self.path(&format!("{role}.log"));
             let process = Process::start(&mut command, &log).unwrap();
             self.processes.push(process);

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 use std::ops::Range;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use weir_tests::cluster::{Cluster, ClusterOptions};
 use weir_tests::eventually::eventually;
 use weir_tests::kafka::{create_topic, produce, read_committed};
-use weir_tests::process::{Process, released_binary};
+use weir_tests::process::Process;
 use weir_tests::services::SharedKafka;
 
 use super::kafka_proxy::{END_TXN, INIT_PRODUCER_ID, ProxiedKafka};
@@ -18,12 +18,11 @@ const WAIT: Duration = Duration::from_secs(45);
 const SELDOM: &str = "10 min";
 const OFTEN: &str = "200 ms";
 
-fn cluster(task_managers: usize, slots: u32, binary: Option<PathBuf>) -> Cluster {
+fn cluster(task_managers: usize, slots: u32) -> Cluster {
     Cluster::start(ClusterOptions {
         job_managers: 1,
         task_managers,
         slots,
-        binary,
         ..ClusterOptions::default()
     })
     .unwrap()
@@ -141,7 +140,7 @@ fn abandon(cluster: &mut Cluster, job: &str) {
 fn ids_and_connections_are_reused_and_an_old_snapshot_commits_no_later_transaction() {
     let kafka = ProxiedKafka::start("pool");
     let copy = Copier::new(&kafka.brokers);
-    let mut cluster = cluster(1, 1, None);
+    let mut cluster = cluster(1, 1);
     let job = copy.start_seldom(&cluster, &[]);
     let transaction = |number: u64| {
         copy.feed(number * 10..number * 10 + 10);
@@ -162,7 +161,7 @@ fn ids_and_connections_are_reused_and_an_old_snapshot_commits_no_later_transacti
     abandon(&mut cluster, &job);
     // Restoring a savepoint without its marker repeats the commit. With another prefix and topic,
     // on another cluster, it does nothing else.
-    let other = self::cluster(1, 3, None);
+    let other = self::cluster(1, 3);
     let elsewhere = Copier {
         prefix: "elsewhere".to_owned(),
         ..copy.to_new_topic()
@@ -175,7 +174,7 @@ fn ids_and_connections_are_reused_and_an_old_snapshot_commits_no_later_transacti
     copy.start(&cluster, OFTEN, &["--from-savepoint", &savepoints[2]]);
     copy.expect((0..120).chain(30..130));
     // The abort of the later transaction does not make the earlier ones look lost.
-    let other = self::cluster(1, 3, None);
+    let other = self::cluster(1, 3);
     for savepoint in &savepoints {
         elsewhere.start(&other, SELDOM, &["--from-savepoint", savepoint]);
     }
@@ -186,7 +185,7 @@ fn ids_and_connections_are_reused_and_an_old_snapshot_commits_no_later_transacti
 fn a_trial_copy_leaves_the_original_alone_and_a_rerun_ends_what_was_abandoned() {
     let kafka = SharedKafka::connect().unwrap();
     let copy = Copier::new(&kafka.address());
-    let mut cluster = cluster(1, 3, None);
+    let mut cluster = cluster(1, 3);
     let original = copy.start_seldom(&cluster, &[]);
     copy.feed(0..100);
     let from = savepoint(&cluster, &original);
@@ -222,16 +221,17 @@ fn a_trial_copy_leaves_the_original_alone_and_a_rerun_ends_what_was_abandoned() 
     copy.feed(210..220);
     cluster.kill_task_manager(0);
     drop(cluster);
-    let cluster = self::cluster(1, 1, None);
+    let cluster = self::cluster(1, 1);
     copy.start(&cluster, OFTEN, &[]);
     copy.expect(so_far.chain(0..220));
 }
 
-/// Stops a job with `binary`, which dies before its commit reaches the broker, and resumes it.
-fn resume_with_a_pending_transaction(binary: Option<PathBuf>) {
+/// The first cluster dies before its commit reaches the broker.
+#[test]
+fn a_job_that_stopped_with_a_pending_transaction_resumes_exactly() {
     let kafka = ProxiedKafka::start("pending");
     let copy = Copier::new(&kafka.brokers);
-    let mut first = cluster(1, 2, binary);
+    let mut first = cluster(1, 2);
     let job = copy.start_seldom(&first, &["--parallelism", "2"]);
     copy.feed(0..100);
     kafka.block(Some(END_TXN));
@@ -253,19 +253,8 @@ fn resume_with_a_pending_transaction(binary: Option<PathBuf>) {
     copy.append(100..200);
     let savepoint = std::fs::read_dir(target).unwrap().next().unwrap().unwrap();
     let savepoint = savepoint.path().display().to_string();
-    let second = cluster(1, 1, None);
+    let second = cluster(1, 1);
     let from = ["--from-savepoint", &savepoint, "--parallelism", "1"];
     copy.start(&second, OFTEN, &from);
     copy.expect(0..200);
-}
-
-#[test]
-fn a_job_that_stopped_with_a_pending_transaction_resumes_exactly() {
-    resume_with_a_pending_transaction(None);
-}
-
-#[test]
-#[ignore = "long: make test-full"]
-fn a_job_that_the_release_stopped_with_a_pending_transaction_resumes_exactly() {
-    resume_with_a_pending_transaction(Some(released_binary().unwrap()));
 }

@@ -28,7 +28,7 @@ struct Stopped {
 }
 
 impl Stopped {
-    fn new(statements: &str, query: &str) -> Self {
+    fn new(query: &str) -> Self {
         let options = ClusterOptions {
             job_managers: 1,
             task_managers: 1,
@@ -43,7 +43,6 @@ impl Stopped {
                'path' = '{root}/input', 'format' = 'json', 'source.monitor-interval' = '100 ms');
              CREATE TABLE dst (id BIGINT) WITH ('connector' = 'filesystem', 'path' = '{root}/output',
                'format' = 'debezium-json');
-             {statements}
              INSERT INTO dst {query};"
         );
         let job = cluster.submit(&script, &[]).unwrap();
@@ -129,8 +128,9 @@ fn write_ids(file: &Path, ids: Range<u64>) {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn read_positions_are_not_applied_to_another_path() {
-    let job = Stopped::new("", COPY);
+    let job = Stopped::new(COPY);
     write_ids(&job.path("other/a.json"), 5..8);
     let other = [("/input'", "/other'")];
     job.resume(&other, None).refuses(&[
@@ -153,7 +153,7 @@ fn read_positions_are_not_applied_to_another_path() {
 
 #[test]
 fn keys_of_one_expression_are_not_taken_for_those_of_another() {
-    let job = Stopped::new("", FIRST_OF_KEY);
+    let job = Stopped::new(FIRST_OF_KEY);
     write_ids(&job.path("input/b.json"), 20..23);
     let rekeyed = [("MOD(id, 10)", "MOD(id - 20, 100)")];
     job.resume(&rekeyed, None).refuses(&[
@@ -163,14 +163,19 @@ fn keys_of_one_expression_are_not_taken_for_those_of_another() {
     ]);
     assert_eq!(job.resumed_ids(&rekeyed, Some(DROP)), [20, 21, 22]);
 
+    let diff = job.diff(&[rekeyed[0], ("id < 100", "id < 200")], None);
+    let both = "is now MOD((src.id - 20), 100); a filter before it changed";
+    assert!(diff.out.contains(both), "{diff:?}");
+
     write_ids(&job.path("input/b.json"), 14..17);
     let equivalent = [("MOD(id, 10)", "MOD(id + 10, 10)")];
     assert_eq!(job.resumed_ids(&equivalent, Some(EXPRESSIONS)), [15, 16]);
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn state_is_kept_across_an_edited_filter_on_request() {
-    let job = Stopped::new("", FIRST_OF_KEY);
+    let job = Stopped::new(FIRST_OF_KEY);
     write_ids(&job.path("input/b.json"), 103..107);
     for edit in [("id < 100", "id < 200"), ("WHERE id < 100", "")] {
         job.resume(&[edit], None)
@@ -183,43 +188,9 @@ fn state_is_kept_across_an_edited_filter_on_request() {
 }
 
 #[test]
-fn redefinitions_are_found_through_views_computed_columns_and_other_operators() {
-    let job = Stopped::new(
-        "SET 'table.exec.mini-batch.enabled' = 'true';
-         CREATE VIEW priced AS SELECT bucket, id * 2 AS price FROM src;
-         CREATE VIEW totals AS SELECT bucket, SUM(price) AS total FROM priced GROUP BY bucket;
-         CREATE VIEW labels AS SELECT bucket, total + 1 AS label FROM totals WHERE total > 1;",
-        "SELECT MAX(label) FROM labels JOIN (SELECT id + 0 AS other FROM src) ON bucket = other",
-    );
-    for (edit, column) in [
-        (("id / 2", "id / 3"), "column 'bucket'"),
-        (("id * 2", "id * 3"), "column 'price'"),
-        (("total + 1", "total + 2"), "column 'label' of input 1"),
-        (("id + 0", "id + 1"), "column 'other' of input 2"),
-    ] {
-        job.diff(&[edit], None).refuses(&[column]);
-    }
-    for harmless in [
-        (
-            "id * 2 AS price FROM src",
-            "x * 2 AS price FROM (SELECT bucket, id AS x FROM src)",
-        ),
-        ("enabled' = 'true'", "enabled' = 'false'"),
-    ] {
-        job.diff(&[harmless], None).fine();
-    }
-    let last_column = [("MAX(label)", "MAX(label) + 1")];
-    job.diff(&last_column, None)
-        .refuses(&["without a PRIMARY KEY"]);
-    job.diff(&last_column, Some(EXPRESSIONS)).fine();
-    // A changed filter on updates would retract rows that it never emitted.
-    job.diff(&[("total > 1", "total > 0")], Some(FILTERS))
-        .refuses(&["--allow-non-restored-state"]);
-}
-
-#[test]
+#[ignore = "long: make test-full"]
 fn an_edited_aggregate_argument_is_kept_or_dropped_on_request() {
-    let job = Stopped::new("", "SELECT SUM(id) FROM src GROUP BY MOD(id, 2)");
+    let job = Stopped::new("SELECT SUM(id) FROM src GROUP BY MOD(id, 2)");
     write_ids(&job.path("input/b.json"), 10..12);
     let edit = [("SUM(id)", "SUM(id + 1)")];
     job.resume(&edit, None)
@@ -247,35 +218,11 @@ fn an_edited_aggregate_argument_is_kept_or_dropped_on_request() {
     assert_eq!(added(), [10, 11]);
 }
 
-#[test]
-fn accumulators_are_renamed_only_if_the_calls_keep_their_positions() {
-    let calls = "SUM(id) + SUM(bucket) + COUNT(DISTINCT id)";
-    let job = Stopped::new("", &format!("SELECT {calls} FROM src"));
-    let diff = |edited: &str| job.diff(&[(calls, edited)], Some(EXPRESSIONS));
-    diff("SUM(id) + SUM(bucket + 1) + COUNT(DISTINCT id + 1)").fine();
-    diff("SUM(bucket) + SUM(id + 1) + COUNT(DISTINCT id)").refuses(&["is new", DROP]);
-    diff("CAST(SUM(id * 0.5) AS INT) + SUM(bucket) + COUNT(DISTINCT id)")
-        .refuses(&["cannot be migrated", DROP]);
-}
-
-#[test]
-fn all_obstacles_are_reported_at_once() {
-    let job = Stopped::new("", FIRST_OF_KEY);
-    let edits = [
-        ("/input'", "/other'"),
-        ("MOD(id, 10)", "MOD(id, 7)"),
-        ("id < 100", "id < 200"),
-    ];
-    let said = job.diff(&edits, None);
-    said.refuses(&[SOURCES, EXPRESSIONS, FILTERS]);
-    let both = "is now MOD(src.id, 7); a filter before it changed";
-    assert!(said.out.contains(both), "{said:?}");
-}
-
 /// The job that wrote the snapshot may still be running.
 #[test]
+#[ignore = "long: make test-full"]
 fn a_new_job_leaves_the_hidden_files_of_the_old_job() {
-    let job = Stopped::new("", COPY);
+    let job = Stopped::new(COPY);
     let output = job.path("output");
     let entries = std::fs::read_dir(&output).unwrap();
     let mut names = entries.map(|entry| entry.unwrap().file_name().into_string().unwrap());

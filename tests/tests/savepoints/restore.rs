@@ -9,6 +9,7 @@ use weir_tests::stream::Stream;
 const WAIT: Duration = Duration::from_secs(120);
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_job_goes_on_from_its_savepoint_at_other_parallelisms() {
     let kafka = SharedKafka::connect().unwrap();
     let stream = Stream {

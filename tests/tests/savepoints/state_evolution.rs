@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
+use weir_connectors::CONNECTORS;
+use weir_sql::SessionDefaults;
 use weir_tests::resume::{
     BOTH, Place, case, manifest_folder, moved, newest, parsed, uninterrupted, versions,
 };
@@ -88,6 +90,7 @@ fn columns_may_be_dropped() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn columns_may_be_added() {
     // Rows that waited have no price yet.
     let rows = edited(
@@ -112,7 +115,7 @@ fn columns_may_be_added() {
 }
 
 #[test]
-fn what_does_not_fit_is_refused_by_name_before_anything_runs() {
+fn what_does_not_fit_is_refused_by_name() {
     let shown: &[(&str, Edits<'_>, &[&str])] = &[
         (
             "tumbling-window",
@@ -186,10 +189,15 @@ fn what_does_not_fit_is_refused_by_name_before_anything_runs() {
     for (name, edits, parts) in shown {
         let place = Place::new(BOTH);
         let script = case(name).script(&place.input(), &place.output(), Run::default());
-        let said = place.run_script(&edit(&script, edits), Some(&newest(name)), 2);
-        println!("{name}: {edits:?}\n{}", said.err);
-        said.refuses(&[&["cannot start from"][..], parts].concat());
-        assert!(read_lines(&place.output()).unwrap().is_empty());
+        let graphs = weir_sql::plan_script(&edit(&script, edits), SessionDefaults::new(CONNECTORS));
+        let stored = std::fs::read(newest(name).join("_metadata")).unwrap();
+        let manifest = weir_snapshot::manifest::decode(&stored).unwrap();
+        let judged = weir_edits::judge(&graphs.unwrap()[0], manifest, false, CONNECTORS);
+        let refusal = judged.unwrap_err().message;
+        assert!(
+            parts.iter().all(|part| refusal.contains(part)),
+            "{parts:?}: {refusal}"
+        );
     }
 }
 

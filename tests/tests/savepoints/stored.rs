@@ -4,10 +4,15 @@ use weir_tests::resume::{
     BOTH, Place, case, manifest_folder, moved, newest_checkpoint, uninterrupted, versions,
 };
 use weir_tests::savepoints::{AFTER, BEFORE, CASES, IN_FLIGHT, many_orders};
+use weir_tests::tier;
 
 #[test]
 fn jobs_go_on_from_every_savepoint_at_any_parallelism() {
-    for case in CASES {
+    // Every version of the format has this one.
+    let (always, others): (Vec<_>, Vec<_>) = CASES
+        .iter()
+        .partition(|case| case.name == "group-aggregate");
+    for case in always.into_iter().chain(tier::sample(others, usize::MAX)) {
         let expected = uninterrupted(case, &(BEFORE.to_owned() + AFTER));
         for (version, parallelism) in versions(case).iter().zip([1, 3, 4].into_iter().cycle()) {
             let place = Place::new(BOTH);
@@ -24,7 +29,7 @@ fn rows_in_flight_are_restored_at_any_parallelism() {
     let files = [("many.json", orders.as_str())];
     let expected = uninterrupted(&IN_FLIGHT, &orders);
     for version in versions(&IN_FLIGHT) {
-        for parallelism in [1, 2, 3] {
+        for parallelism in tier::sample([1, 2, 3], 3) {
             let place = Place::new(&files);
             let snapshot = moved(&IN_FLIGHT, &version, &place);
             let checkpoint = newest_checkpoint(snapshot.path());
@@ -58,7 +63,7 @@ fn every_version_of_the_format_is_kept() {
 
 #[test]
 fn a_damaged_savepoint_is_refused() {
-    for version in versions(case("window-join")) {
+    for version in tier::sample(versions(case("window-join")), 3) {
         let place = Place::new(BOTH);
         let snapshot = moved(case("window-join"), &version, &place);
         let files = snapshot.path().join("files");

@@ -12,6 +12,7 @@ mod edit;
 mod edits;
 mod expr;
 mod failure;
+mod identity_verdicts;
 mod job;
 mod keyed_sinks;
 mod model;

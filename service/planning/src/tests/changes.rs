@@ -378,24 +378,71 @@ async fn a_dry_run_warns_of_failed_connections_and_other_writers() {
     );
 }
 
-#[tokio::test]
-async fn an_unchanged_plan_of_an_earlier_release_keeps_its_hash() {
-    let mut service = Service::running(COUNT).await;
+/// Replaces the stored plan by an edited one in the previous format, and returns its hash.
+async fn as_released(service: &mut Service, edit: impl Fn(&mut v1::Operator)) -> String {
     let mut released = service.plan().await;
-    released.format_version = 4;
-    for operator in released
-        .vertices
-        .iter_mut()
-        .flat_map(|vertex| &mut vertex.chain)
-    {
-        operator.properties = None;
-    }
+    released.format_version = weir_proto::JOB_GRAPH_VERSION - 1;
+    let vertices = released.vertices.iter_mut();
+    vertices.flat_map(|vertex| &mut vertex.chain).for_each(edit);
     let encoded = prost::Message::encode_to_vec(&released);
     let hash = weir_job::artifacts::sha256(&encoded);
     service.files.lock().insert(hash.clone(), encoded.into());
     service.record.as_mut().unwrap().versions[0]
         .plan_sha256
         .clone_from(&hash);
+    hash
+}
+
+#[tokio::test]
+async fn an_unchanged_script_keeps_the_plan_of_an_earlier_release_while_its_job_runs() {
+    let mut service = Service::running(COUNT).await;
+    as_released(&mut service, |operator| {
+        operator.unfiltered_lineage.push('x')
+    })
+    .await;
+    let unchanged = service.check(request(COUNT)).await.unwrap().response;
+    assert_eq!(unchanged.change(), Change::None);
+    let warnings = unchanged.warnings.concat();
+    assert!(warnings.contains("change the script"), "{warnings}");
+
+    let wider = edited(request(COUNT), |request| spec(request).parallelism = 3);
+    let rescaled = service.check(wider).await.unwrap();
+    assert_eq!(rescaled.response.change(), Change::Rescale);
+
+    let commented = edited(request(COUNT), |request| request.code.extend(b"\n-- again"));
+    let replanned = service.check(commented).await.unwrap().response;
+    assert_eq!(replanned.change(), Change::Update);
+
+    service.stop().await;
+    let stopped = service.check(request(COUNT)).await.unwrap().response;
+    assert_eq!(stopped.change(), Change::Update);
+}
+
+#[tokio::test]
+async fn a_batch_script_gets_the_operators_whose_state_it_starts_from() {
+    let batch = |query: &str| {
+        let text = script(query).replace(", 'source.monitor-interval' = '1 s'", "");
+        let code = format!("SET 'execution.runtime-mode' = 'batch'; {text}");
+        edited(request(query), |request| request.code = code.into_bytes())
+    };
+    // The operators of a streaming job update their results, like those of an earlier release's batch job.
+    let ranked =
+        "SELECT CAST(n AS INT), COUNT(*) FROM (SELECT COUNT(*) AS n FROM t GROUP BY a) GROUP BY n";
+    let mut service = Service::running(ranked).await;
+    service.deploy(batch(ranked)).await;
+    assert_eq!(service.plan().await.batch_plan(), v1::BatchPlan::Updating);
+
+    let fresh = edited(batch(COUNT), |request| {
+        request.restore = Some(restore(Kind::Skip, ""))
+    });
+    service.deploy(fresh).await;
+    assert_eq!(service.plan().await.batch_plan(), v1::BatchPlan::Final);
+}
+
+#[tokio::test]
+async fn an_unchanged_plan_of_an_earlier_release_keeps_its_hash() {
+    let mut service = Service::running(COUNT).await;
+    let hash = as_released(&mut service, |operator| operator.properties = None).await;
     assert_eq!(
         service
             .check(request(COUNT))

@@ -183,15 +183,8 @@ pub fn record(kind: Kind, fixture: &Path, source: &Path) {
     tally.site.kill_and_save(&["storage", "output"], fixture);
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Scope {
-    /// The stored version continues from its checkpoint, and then from a stored snapshot.
-    Resume,
-    /// In between, it is rolled back to the first version and updated to a newly planned one.
-    ChangeVersions,
-}
-
-pub fn resume(kind: Kind, scope: Scope, fixture: &Path, source: &Path) {
+/// The stored version continues from its checkpoint, is rolled back, is updated to a newly planned one, and starts from a stored snapshot.
+pub fn resume(kind: Kind, fixture: &Path, source: &Path) {
     let mut tally = Tally::new(kind, source);
     tally.site.load(fixture);
     for (step, label) in [(1, "a"), (2, "b")] {
@@ -208,65 +201,58 @@ pub fn resume(kind: Kind, scope: Scope, fixture: &Path, source: &Path) {
     }
 
     tally.process(3, 3, "b");
-    let mut label = "b";
-    if scope == Scope::ChangeVersions {
-        tally.app(&["rollback", "tally"]);
-        tally.process(4, 4, "a");
-        label = "c";
-        tally.deploy_version(label);
-        tally.process(5, 5, label);
-    }
+    tally.app(&["rollback", "tally"]);
+    tally.process(4, 4, "a");
+    tally.deploy_version("c");
+    tally.process(5, 5, "c");
 
     tally.app(&["stop", "tally", "--force"]);
     // The snapshot has read only the first file.
     std::fs::remove_dir_all(tally.site.path("input")).unwrap();
     write(&tally.site.path("input/1.csv"), ALREADY_READ);
     tally.app(&["start", "tally", "--from-snapshot", "mine"]);
-    tally.process(6, 2, label);
+    tally.process(6, 2, "c");
     tally.app(&["stop", "tally"]);
     tally.assert_output();
 }
 
-fn check(kind: Kind, scope: Scope) {
+fn check(kind: Kind) {
     for fixture in fixtures(kind.fixture()) {
-        resume(kind, scope, &fixture, &checkout());
+        resume(kind, &fixture, &checkout());
     }
 }
 
 #[test]
 fn sql_resumes_and_changes_versions() {
-    check(Kind::Sql, Scope::ChangeVersions);
+    check(Kind::Sql);
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn sql_with_python_functions_resumes_and_changes_versions() {
-    check(Kind::PythonFunctions, Scope::ChangeVersions);
+    check(Kind::PythonFunctions);
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_notebook_resumes_and_changes_versions() {
-    check(Kind::Notebook, Scope::ChangeVersions);
-}
-
-#[test]
-fn a_jar_resumes() {
-    check(Kind::Jar, Scope::Resume);
+    check(Kind::Notebook);
 }
 
 #[test]
 #[ignore = "long: make test-full"]
 fn a_jar_changes_versions() {
-    check(Kind::Jar, Scope::ChangeVersions);
+    check(Kind::Jar);
 }
 
 #[test]
 #[ignore = "long: make test-full"]
 fn sql_with_java_functions_resumes_and_changes_versions() {
-    check(Kind::JavaFunctions, Scope::ChangeVersions);
+    check(Kind::JavaFunctions);
 }
 
 #[test]
 #[ignore = "long: make test-full"]
 fn a_pyflink_program_resumes_and_changes_versions() {
-    check(Kind::PyFlink, Scope::ChangeVersions);
+    check(Kind::PyFlink);
 }

@@ -12,7 +12,7 @@ use weir_tests::said::said;
 use weir_tests::services::Service;
 
 use super::assert_numbers;
-use crate::compatibility::release::{copy, entries, write_lines};
+use crate::compatibility::release::{copy, data, entries, write_lines};
 use crate::compatibility::site::{OUTPUT, Site, resumed};
 
 const ROWS: u64 = 30_000;
@@ -154,6 +154,22 @@ pub fn record_jdbc(fixture: &Path) {
 
 pub fn resume_jdbc(fixture: &Path) {
     with_database(|source| source.resume(fixture));
+}
+
+/// Release 0.1.0 sorted a PRIMARY KEY as text, like the columns of this fixture's table, which has none. A new scan sorts it as a number.
+#[test]
+#[ignore = "long: make test-full"]
+fn a_scan_by_primary_key_resumes_in_the_order_in_which_it_began() {
+    with_database(|source| {
+        let table = source
+            .table
+            .replace("(n BIGINT)", "(n BIGINT, PRIMARY KEY (n) NOT ENFORCED)");
+        let keyed = Source {
+            table: &table,
+            ..source.clone()
+        };
+        keyed.resume(&data().join("release-0.1.0/connectors/jdbc_source"));
+    });
 }
 
 /// The deduplication puts an exchange between the source and the throttled sink.

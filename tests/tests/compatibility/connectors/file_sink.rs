@@ -2,10 +2,11 @@
 
 use std::path::Path;
 
+use weir_snapshot::manifest;
 use weir_tests::services::Service;
 
 use super::assert_numbers;
-use crate::compatibility::release::write_lines;
+use crate::compatibility::release::{data, entries, name, write, write_lines};
 use crate::compatibility::site::{OUTPUT, Site};
 use crate::compatibility::{bucket, numbers};
 
@@ -80,8 +81,47 @@ pub fn resume_s3(fixture: &Path) {
     let site = s3_site(&s3);
     site.load(fixture);
     bucket::upload(&s3, &fixture.join("objects"), "compatibility");
-    numbers::resume(&site, &s3_insert());
-    let rows = s3_rows(&site);
+    resume_and_check_objects(&site);
+}
+
+#[track_caller]
+fn resume_and_check_objects(site: &Site) {
+    numbers::resume(site, &s3_insert());
+    let rows = s3_rows(site);
     let numbers: Vec<String> = rows.iter().map(|row| row["n"].to_string()).collect();
     assert_numbers(&numbers, 0..numbers::COUNT);
+}
+
+/// The test begins the upload again. The server chooses its ID, which replaces the recorded one in a copy of the savepoint.
+#[test]
+fn a_pending_upload_is_completed() {
+    let s3 = Service::s3("compatibility").unwrap();
+    let site = s3_site(&s3);
+    site.load(&data().join("release-0.1.0/connectors/s3_sink"));
+    let [object] = entries(&site.path("objects")).try_into().unwrap();
+    let key = format!("compatibility/{}", name(&object));
+    // The stored ETag is that of the rows in the order in which they were written.
+    write_lines(&object, 0..numbers::BEFORE);
+    let id = bucket::begin_upload(&s3, &key, &object);
+
+    let path = site.path("savepoint/_metadata");
+    let mut stored = manifest::decode(&std::fs::read(&path).unwrap()).unwrap();
+    let lists = stored
+        .operators
+        .iter_mut()
+        .flat_map(|part| &mut part.states);
+    let committables = lists.filter(|list| list.name == "committables");
+    let item = committables
+        .flat_map(|list| &mut list.items)
+        .next()
+        .unwrap();
+    let (version, json) = item.split_at(item.iter().position(|byte| *byte == b'{').unwrap());
+    let mut committable: serde_json::Value = serde_json::from_slice(json).unwrap();
+    committable["upload"]["id"] = id.into();
+    *item = [version, committable.to_string().as_bytes()]
+        .concat()
+        .into();
+    write(&path, manifest::encode(&stored));
+
+    resume_and_check_objects(&site);
 }

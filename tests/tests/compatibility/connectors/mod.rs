@@ -6,11 +6,20 @@ mod kafka;
 mod kinesis;
 mod many_files;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
+
+use weir_tests::tier;
 
 use crate::compatibility::release::fixtures;
 
 type Step = fn(&Path);
+
+/// Where each fixture needs a server of its own, `make test` takes one of them.
+fn fixtures_of_tier(name: &str) -> Vec<PathBuf> {
+    let needs_server = ["kafka", "jdbc_source"].contains(&name);
+    let step = if needs_server { usize::MAX } else { 1 };
+    tier::sample(fixtures(&format!("connectors/{name}")), step)
+}
 
 macro_rules! connectors {
     ($($name:ident: $record:expr, $resume:expr;)*) => {
@@ -18,7 +27,7 @@ macro_rules! connectors {
 
         $(#[test] fn $name() {
             let resume: Step = $resume;
-            fixtures(concat!("connectors/", stringify!($name))).iter().for_each(|it| resume(it));
+            fixtures_of_tier(stringify!($name)).iter().for_each(|it| resume(it));
         })*
     };
 }

@@ -10,11 +10,11 @@ use std::path::{Path, PathBuf};
 use weir_tests::said::weir_says;
 
 use crate::compatibility::application_features::{self, Feature, Origin};
-use crate::compatibility::application_kinds::{self, Kind, Scope};
+use crate::compatibility::application_kinds::{self, Kind};
 use crate::compatibility::release::{copy, data, files, write};
 use crate::compatibility::{
-    applications, batch, catalog, connectors, dead_letters, expired_state, iceberg, interface,
-    job_manager, keyed_sink, python_aggregate,
+    applications, batch, catalog, connectors, dead_letters, expired_state, iceberg, job_manager,
+    keyed_sink, python_aggregate,
 };
 
 fn variable(name: &str) -> String {
@@ -101,7 +101,7 @@ fn applications_of_each_kind() {
         store(
             kind.fixture(),
             |fixture| application_kinds::record(kind, fixture, &source),
-            |fixture| application_kinds::resume(kind, Scope::ChangeVersions, fixture, &source),
+            |fixture| application_kinds::resume(kind, fixture, &source),
         );
     }
 }
@@ -181,16 +181,5 @@ fn python_aggregate_function() {
         "python_aggregate",
         |fixture| python_aggregate::record(fixture, &source),
         |fixture| python_aggregate::resume(fixture, &source),
-    );
-}
-
-#[test]
-#[ignore = "writes fixtures"]
-fn interface() {
-    let source = released_source();
-    store(
-        "interface",
-        |fixture| interface::record(fixture, &source),
-        |fixture| interface::verify(fixture, &source),
     );
 }

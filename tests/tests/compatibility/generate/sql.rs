@@ -113,7 +113,10 @@ const OF_VERSION_5: &[(&str, &str)] = &[
         "overflow",
         "variances_retracted variances_running wide_session wide_window",
     ),
-    ("subquery_over_no_rows", "uncorrelated_refilled"),
+    (
+        "subquery_over_no_rows",
+        "correlated_divisor uncorrelated_refilled",
+    ),
 ];
 
 /// Cases with VARIANT values in their state.

@@ -1,13 +1,15 @@
-//! Checks that the SQL fixtures cover all operators and functions of every release.
+//! Checks that the SQL fixtures cover all operators and functions.
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
+use prost::Message as _;
+use prost_types::FileDescriptorSet;
 use serde_json::Value;
 use weir_proto::v1::OperatorSnapshot;
 
-use super::GROUPS;
-use crate::compatibility::release::{entries, fixtures, lines, name, read, releases};
+use super::{GROUPS, sql_fixtures};
+use crate::compatibility::release::{checkout, entries, fixtures, lines, name, read};
 
 const STATELESS: [&str; 5] = [
     "calc",
@@ -26,23 +28,22 @@ const IN_APPLICATIONS: [&str; 5] = [
     "sink_gate",
 ];
 
-/// Of all releases, because a release does not repeat the fixtures of earlier ones.
-fn sql_fixtures() -> Vec<PathBuf> {
-    let groups = fixtures("sql").into_iter().flat_map(|sql| entries(&sql));
-    groups.flat_map(|group| entries(&group)).collect()
-}
-
-/// The fields of `Operator.kind` in the release's descriptors.
-fn operator_kinds(release: &Path) -> BTreeSet<String> {
-    let kind = |line: &String| {
-        let field = line.strip_prefix("field weir.v1.Operator.")?;
-        let (name, _) = field.strip_suffix(" oneof kind")?.split_once(' ')?;
-        Some(name.to_owned())
-    };
-    let descriptors = lines(&release.join("interface/grpc.txt"));
-    let kinds: BTreeSet<String> = descriptors.iter().filter_map(kind).collect();
-    assert!(kinds.contains("group_aggregate"), "{kinds:?}");
-    kinds
+/// The fields of `Operator.kind`.
+fn operator_kinds() -> BTreeSet<String> {
+    let files = FileDescriptorSet::decode(weir_proto::DESCRIPTORS)
+        .unwrap()
+        .file;
+    let files = files.iter().filter(|file| file.package() == "weir.v1");
+    let mut messages = files.flat_map(|file| &file.message_type);
+    let operator = messages
+        .find(|message| message.name() == "Operator")
+        .unwrap();
+    let is_kind = |index: i32| operator.oneof_decl[index as usize].name() == "kind";
+    let kinds = operator
+        .field
+        .iter()
+        .filter(|field| field.oneof_index.is_some_and(is_kind));
+    kinds.map(|field| field.name().to_owned()).collect()
 }
 
 fn operators(fixture: &Path) -> Vec<Value> {
@@ -74,42 +75,37 @@ fn operators_with_state(fixture: &Path) -> Vec<Value> {
     operators
 }
 
-fn missing_kinds(release: &Path, of: fn(&Path) -> Vec<Value>) -> Vec<String> {
+fn missing_kinds(of: fn(&Path) -> Vec<Value>) -> Vec<String> {
     let operators: Vec<Value> = sql_fixtures().iter().flat_map(|it| of(it)).collect();
     let is_missing = |kind: &String| operators.iter().all(|it| it.get(kind).is_none());
-    let kinds = operator_kinds(release).into_iter();
+    let kinds = operator_kinds().into_iter();
     let kinds = kinds.filter(|kind| !IN_APPLICATIONS.contains(&kind.as_str()));
     kinds.filter(is_missing).collect()
 }
 
 #[test]
 fn every_operator_kind_is_in_a_plan() {
-    for release in releases() {
-        assert_eq!(missing_kinds(&release, operators), [""; 0]);
-    }
+    assert_eq!(missing_kinds(operators), [""; 0]);
 }
 
 #[test]
 fn every_stateful_operator_kind_has_state_in_a_savepoint() {
-    for release in releases() {
-        assert_eq!(missing_kinds(&release, operators_with_state), STATELESS);
-    }
+    assert_eq!(missing_kinds(operators_with_state), STATELESS);
 }
 
 #[test]
 fn every_function_is_in_a_compiled_query() {
-    for release in releases() {
-        let scripts = sql_fixtures().into_iter();
-        let text: String = scripts.map(|it| read(&it.join("job.sql"))).collect();
-        let text = text.to_lowercase();
-        let words: BTreeSet<&str> = text
-            .split(|letter: char| !letter.is_alphanumeric() && letter != '_')
-            .collect();
-        let mut missing = lines(&release.join("interface/functions.txt"));
-        // LEAD is listed but always rejected.
-        missing.retain(|name| name != "lead" && !words.contains(name.as_str()));
-        assert_eq!(missing, [""; 0]);
-    }
+    let scripts = sql_fixtures().into_iter();
+    let text: String = scripts.map(|it| read(&it.join("job.sql"))).collect();
+    let text = text.to_lowercase();
+    let words: BTreeSet<&str> = text
+        .split(|letter: char| !letter.is_alphanumeric() && letter != '_')
+        .collect();
+    let names = checkout().join("tests/tests/compatibility/interface/names");
+    let mut missing = lines(&names.join("functions.txt"));
+    // LEAD is listed but always rejected.
+    missing.retain(|name| name != "lead" && !words.contains(name.as_str()));
+    assert_eq!(missing, [""; 0]);
 }
 
 #[test]

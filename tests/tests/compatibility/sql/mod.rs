@@ -4,6 +4,8 @@ mod corrections;
 mod coverage;
 pub mod fixture;
 
+use std::path::PathBuf;
+
 use weir_tests::tier;
 
 use crate::compatibility::release::{data, entries, fixtures, name};
@@ -12,6 +14,12 @@ use fixture::{Fixture, Program};
 
 /// Fixtures of 0.3.0 outside the group `replanned` whose scripts have got other operators since.
 const REPLANNED: [&str; 2] = ["changes/count_in_lateral", "changes/lookup"];
+
+/// Of all releases, because a release does not repeat the fixtures of earlier ones.
+pub fn sql_fixtures() -> Vec<PathBuf> {
+    let groups = fixtures("sql").into_iter().flat_map(|sql| entries(&sql));
+    groups.flat_map(|group| entries(&group)).collect()
+}
 
 fn group(name: &str) -> Vec<Fixture> {
     let groups = fixtures(&format!("sql/{name}"));
@@ -32,13 +40,18 @@ fn check(fixtures: Vec<Fixture>, run: impl Fn(&Fixture) -> Result<(), String>) {
 }
 
 fn run_plans(name: &str) {
-    check(tier::sample(group(name), 6), Fixture::run_plan);
+    check(group(name), Fixture::run_plan);
 }
 
 fn with_savepoint(name: &str) -> Vec<Fixture> {
     let mut fixtures = group(name);
     fixtures.retain(Fixture::has_savepoint);
     fixtures
+}
+
+/// `make test` takes one. `stored` checks in its process that all of them fit their jobs.
+fn one_or_all(fixtures: Vec<Fixture>) -> Vec<Fixture> {
+    tier::sample(fixtures, usize::MAX)
 }
 
 macro_rules! groups {
@@ -48,15 +61,15 @@ macro_rules! groups {
         /// `EXECUTE PLAN` of the released plan over the whole input.
         mod plans {
             use super::*;
-            $(#[test] fn $stateless() { run_plans(stringify!($stateless)) })*
-            $(#[test] fn $stateful() { run_plans(stringify!($stateful)) })*
+            $(#[test] #[ignore = "long: make test-full"] fn $stateless() { run_plans(stringify!($stateless)) })*
+            $(#[test] #[ignore = "long: make test-full"] fn $stateful() { run_plans(stringify!($stateful)) })*
         }
 
         /// The script is planned again and resumes from the released savepoint.
         mod savepoints {
             use super::*;
             $(#[test] fn $stateful() {
-                check(with_savepoint(stringify!($stateful)), |it| it.resume(Program::Script))
+                check(one_or_all(with_savepoint(stringify!($stateful))), |it| it.resume(Program::Script))
             })*
         }
     };
@@ -70,6 +83,18 @@ groups! {
 }
 
 #[test]
+fn a_plan_of_each_release_and_format_resumes() {
+    let chosen = fixtures("sql").into_iter().flat_map(|sql| {
+        let directories = entries(&sql).into_iter().flat_map(|group| entries(&group));
+        let stateful = directories.filter(|path| path.join("savepoint").exists());
+        tier::sample_long(stateful, usize::MAX).into_iter().take(1)
+    });
+    let chosen = chosen.map(|path| Fixture::read(&path)).collect();
+    check(chosen, |fixture| fixture.resume(Program::Plan));
+}
+
+#[test]
+#[ignore = "long: make test-full"]
 fn released_plans_resume_from_released_savepoints() {
     let fixtures = GROUPS.iter().filter_map(|name| with_savepoint(name).pop());
     check(fixtures.collect(), |fixture| fixture.resume(Program::Plan));
@@ -80,6 +105,7 @@ mod changes {
     use super::*;
 
     #[test]
+    #[ignore = "long: make test-full"]
     fn the_released_plan_resumes_with_all_state() {
         check(group("changes"), |fixture| fixture.resume(Program::Plan));
     }
@@ -97,6 +123,7 @@ mod changes {
     }
 
     #[test]
+    #[ignore = "long: make test-full"]
     fn the_plan_of_0_3_0_resumes_and_its_script_drops_no_state() {
         for name in REPLANNED {
             let fixture = Fixture::read(&data().join("release-0.3.0/sql").join(name));
@@ -114,6 +141,7 @@ mod changes {
     }
 
     #[test]
+    #[ignore = "long: make test-full"]
     fn the_script_resumes_with_all_state_unless_its_plan_was_wrong() {
         check(group("changes"), |fixture| {
             let was_wrong = ["count_in_lateral", "lookup"].contains(&name(&fixture.directory));
@@ -131,11 +159,13 @@ mod replanned {
     use super::*;
 
     #[test]
+    #[ignore = "long: make test-full"]
     fn the_released_plan_resumes_with_all_state() {
         check(group("replanned"), |fixture| fixture.resume(Program::Plan));
     }
 
     #[test]
+    #[ignore = "long: make test-full"]
     fn the_script_resumes_with_all_state_or_is_refused_with_the_migration() {
         check(group("replanned"), |it| match it.resume(Program::Script) {
             Err(error) if error.contains("COMPILE PLAN") => Ok(()),

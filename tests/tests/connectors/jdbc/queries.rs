@@ -98,16 +98,19 @@ pub(super) fn statements_fit(database: &Database) {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn statements_fit_postgresql() {
     statements_fit(&postgres());
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn statements_fit_mariadb() {
     statements_fit(&mariadb());
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn mysql_times_follow_the_zone_of_the_url() {
     let mut database = mariadb();
     database.url.push_str("&serverTimezone=Asia/Shanghai");
@@ -127,8 +130,9 @@ fn mysql_times_follow_the_zone_of_the_url() {
     assert_eq!(read, ["12,12,2026-01-01"]);
 }
 
-/// Stops a scan halfway under one binary and finishes it under the binary under test, after a change of rows that were read.
-fn scan_resumes(first: Option<&std::path::Path>, change: &str) {
+#[test]
+#[ignore = "long: make test-full"]
+fn scan_resumes_from_a_savepoint_after_earlier_rows_were_deleted() {
     const ROWS: u64 = 30_000;
     let database = postgres();
     database.run(&format!(
@@ -145,7 +149,7 @@ fn scan_resumes(first: Option<&std::path::Path>, change: &str) {
          CREATE CAST (slow AS text) WITH FUNCTION slow_text(slow);
          CREATE VIEW gated AS SELECT n, ROW(n)::slow AS delay FROM numbers",
     );
-    let mut pipeline = Pipeline::start();
+    let pipeline = Pipeline::start();
     let submit = |pipeline: &Pipeline, settings: &str, more: &str| {
         let script = format!(
             "{settings} {}
@@ -156,50 +160,21 @@ fn scan_resumes(first: Option<&std::path::Path>, change: &str) {
         );
         pipeline.cluster.submit(&script, &[]).unwrap()
     };
-    let restart = |pipeline: &mut Pipeline, binary| {
-        let cluster = &mut pipeline.cluster;
-        cluster.stop_task_manager(0).unwrap();
-        cluster.stop_job_manager(0).unwrap();
-        std::fs::remove_dir_all(cluster.dir.path().join("jm0")).unwrap();
-        cluster.use_binary(binary);
-        cluster.start_job_manager(0).unwrap();
-        cluster.start_task_manager(0).unwrap();
-    };
-    if first.is_some() {
-        restart(&mut pipeline, first);
-    }
     let job = submit(&pipeline, "", "");
     pipeline.wait_until_read(&job, 4096);
     let restore = pipeline.stop(&job);
     assert!(pipeline.numbers().len() < ROWS as usize);
-    database.run(&format!("UPDATE gate SET open = true; {change}"));
-    if first.is_some() {
-        restart(&mut pipeline, None);
-    } else {
-        let ranges = ", 'scan.partition.column' = 'n', 'scan.partition.num' = '2',
-            'scan.partition.lower-bound' = '1', 'scan.partition.upper-bound' = '30000'";
-        let job = submit(&pipeline, &restore, ranges);
-        let failed = || {
-            Some(pipeline.cluster.status(&job).ok()?).filter(|status| status["state"] == "FAILED")
-        };
-        let status = eventually("the job fails", WAIT, failed).unwrap();
-        assert!(
-            status.to_string().contains("'scan.partition.*'"),
-            "{status}"
-        );
-    }
+    database.run("UPDATE gate SET open = true; DELETE FROM numbers WHERE n <= 10");
+    let ranges = ", 'scan.partition.column' = 'n', 'scan.partition.num' = '2',
+        'scan.partition.lower-bound' = '1', 'scan.partition.upper-bound' = '30000'";
+    let job = submit(&pipeline, &restore, ranges);
+    let failed =
+        || Some(pipeline.cluster.status(&job).ok()?).filter(|status| status["state"] == "FAILED");
+    let status = eventually("the job fails", WAIT, failed).unwrap();
+    assert!(
+        status.to_string().contains("'scan.partition.*'"),
+        "{status}"
+    );
     let job = submit(&pipeline, &restore, "");
     pipeline.expect(&job, 1..=ROWS);
-}
-
-#[test]
-#[ignore = "long: make test-full"]
-fn scan_resumes_from_a_savepoint_after_earlier_rows_were_deleted() {
-    scan_resumes(None, "DELETE FROM numbers WHERE n <= 10");
-}
-
-#[test]
-#[ignore = "long: make test-full"]
-fn scan_that_the_released_binary_began_resumes_in_its_order() {
-    scan_resumes(Some(&weir_tests::process::released_binary().unwrap()), "");
 }
