@@ -10,6 +10,7 @@ use std::time::Duration;
 use tokio::time::timeout;
 use tonic::Status;
 use weir_client::{Leaders, leader_of};
+use weir_common::clock::Clock;
 use weir_common::ids::LeaderTerm;
 use weir_common::job_logs;
 use weir_common::retry::Retry;
@@ -33,6 +34,8 @@ struct Registered {
     interval: Duration,
     /// An answer to a heartbeat is overdue after this long.
     patience: Duration,
+    /// The leader gives a silent task manager up after this long, at the earliest.
+    timeout_ms: u64,
 }
 
 /// The loop; ends when the node shuts down.
@@ -140,6 +143,7 @@ async fn register(node: &Arc<Node>, address: &str) -> Result<Registered, Status>
             .unwrap_or_default(),
     };
     let mut calling = client.clone();
+    let sent_ms = Clock::System.now_ms();
     let response = timed_within(
         PRESENCE_CALL_TIMEOUT,
         "RegisterTaskManager",
@@ -169,11 +173,22 @@ async fn register(node: &Arc<Node>, address: &str) -> Result<Registered, Status>
     let third = Duration::from_millis(response.heartbeat_timeout_ms / 3);
     let patience = third.clamp(interval * 3 / 2, interval * 4);
     node.resources.leader.has_answered(patience);
+    let timeout_ms = response.heartbeat_timeout_ms;
+    renew_lease(node, sent_ms, timeout_ms, &response.stale);
     Ok(Registered {
         connection,
         interval,
         patience,
+        timeout_ms,
     })
+}
+
+/// The leader's timeout has begun after `sent_ms`. An attempt that is `stale` must not write while it is being cancelled.
+fn renew_lease(node: &Node, sent_ms: i64, timeout_ms: u64, stale: &[v1::RunningAttempt]) {
+    if stale.is_empty() && node.resources.options.config.isolation_timeout_ms > 0 {
+        let end_ms = sent_ms.saturating_add_unsigned(timeout_ms);
+        node.resources.leader.lease.set_end_ms(end_ms);
+    }
 }
 
 /// A leader of an older term than one that was heard before has been deposed and does not know it yet.
@@ -214,6 +229,7 @@ async fn heartbeats(
         connection,
         interval,
         patience,
+        timeout_ms,
     } = registered;
     let mut failures = 0;
     let registry = node.jobs.registry();
@@ -241,6 +257,7 @@ async fn heartbeats(
             memory,
         };
         let mut client = connection.client.clone();
+        let sent_ms = Clock::System.now_ms();
         let answer = timed_within(
             PRESENCE_CALL_TIMEOUT,
             "Heartbeat",
@@ -278,6 +295,7 @@ async fn heartbeats(
                 if response.register_again {
                     return;
                 }
+                renew_lease(node, sent_ms, timeout_ms, &response.stale);
             }
             Err(status) => {
                 failures += 1;

@@ -14,6 +14,7 @@ use weir_common::ids::LeaderTerm;
 use weir_common::limits::{CONTROL_CALL_TIMEOUT, CONTROL_MESSAGE_BYTES};
 use weir_common::metric_names::RPC_LATENCY;
 use weir_common::retry::Retry;
+use weir_operators::lease::Lease;
 use weir_proto::transport::{Channel, Credentials, TransportError};
 use weir_proto::v1::job_manager_control_client::JobManagerControlClient;
 
@@ -74,6 +75,8 @@ pub struct Leader {
     credentials: Credentials,
     /// Raised by a refusal: the leader is to be asked at once what it does not want any more.
     pub suspicion: Notify,
+    /// Ends when the leader may give this task manager up.
+    pub lease: Lease,
 }
 
 impl Leader {
@@ -86,6 +89,7 @@ impl Leader {
             was_reached: AtomicBool::new(false),
             credentials,
             suspicion: Notify::new(),
+            lease: Lease::default(),
         }
     }
 
