@@ -109,6 +109,7 @@ fn kinesis_source(service: &Service, shards: u32, keys: [&str; 2]) -> String {
 // The MD5 hash of a partition key selects the shard: "a" is 0cc1..., "c" 4a8a..., "b" 92eb...
 
 #[test]
+#[ignore = "long: make test-full"]
 fn one_kinesis_shard_does_not_make_events_of_another_late() {
     let service = Service::kinesis("two-shards").unwrap();
     let source = kinesis_source(&service, 2, ["a", "b"]);
