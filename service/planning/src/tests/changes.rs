@@ -433,7 +433,7 @@ async fn a_batch_script_gets_the_operators_whose_state_it_starts_from() {
     assert_eq!(service.plan().await.batch_plan(), v1::BatchPlan::Updating);
 
     let fresh = edited(batch(COUNT), |request| {
-        request.restore = Some(restore(Kind::Skip, ""))
+        request.restore = Some(restore(Kind::None, ""))
     });
     service.deploy(fresh).await;
     assert_eq!(service.plan().await.batch_plan(), v1::BatchPlan::Final);
