@@ -329,7 +329,7 @@ fn options_digest(source: &v1::Source) -> String {
     format!("{:016x}", hash_key(options.collect::<String>().as_bytes()))
 }
 
-/// `OperatorDescription.definitions`, of which Weir 0.1.0 compares those with a [`label`].
+/// `OperatorDescription.definitions`, of which those with a [`label`] are compared if a snapshot has no `definition`.
 pub(crate) fn by_label(stage: &Stage<'_>) -> BTreeMap<String, String> {
     let mut found = match &stage.kind {
         Kind::Source(_) => BTreeMap::new(),

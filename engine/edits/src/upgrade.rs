@@ -106,7 +106,7 @@ pub(crate) fn add_normalization(
     )
 }
 
-/// Earlier releases planned some queries incorrectly, so an unchanged script can have other operators now. Only the plans of 0.1.0
+/// Earlier releases planned some queries incorrectly, so an unchanged script can have other operators now. Only the plans of build 3ef1433
 /// can be recognized, because they lack the unfiltered lineage. For 0.3.0, the job's new operators decide.
 pub(crate) fn add_migration(
     refusal: Refusal,

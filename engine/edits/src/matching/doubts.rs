@@ -38,7 +38,7 @@ pub(super) fn mark(
         )
     };
     stage.doubts = Vec::from_iter(join_condition(stage).as_ref().and_then(doubt));
-    // A snapshot of Weir 0.1.0 has only the types of what is stored.
+    // A snapshot without definitions has only the types of what is stored.
     let widened = if old.definition.is_none() {
         widened_columns(old, new)
     } else {

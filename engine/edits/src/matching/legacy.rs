@@ -1,4 +1,4 @@
-//! Pairs stages with the operators of a snapshot of Weir 0.1.0, or of a plan with opaque expressions.
+//! Pairs stages with the operators of a snapshot without definitions: one from before release 0.2.0, or of a job graph of version 1.
 //!
 //! Such a snapshot has hashes of each operator's text, and at most the definitions of stored columns by name.
 

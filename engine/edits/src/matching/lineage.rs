@@ -1,4 +1,4 @@
-//! Compares the filters before a sink with those before the materializer that Weir 0.1.0 had planned for it.
+//! Compares the filters before a sink with those before the materializer that releases before 0.2.0 planned for it.
 //!
 //! The snapshot has only the materializer's lineage, a hash. This repeats the planner's computation of it for the job's filters.
 
