@@ -8,7 +8,7 @@ use weir_common::config::Config;
 use weir_common::problem::{ErrorCode, Problem};
 use weir_common::settings::{IGNORE_UNCLAIMED_STATE, PROFILE};
 use weir_connectors::CONNECTORS;
-use weir_edits::{Fate, Verdict, fates, judge};
+use weir_edits::{Fate, Verdict, fates, judge, needs_earlier_batch_plan};
 use weir_proto::v1;
 use weir_session::CatalogCopy;
 use weir_sql::hosting::script_setting;
@@ -48,10 +48,26 @@ pub async fn run(config: Config, command: PlanCommand) -> anyhow::Result<()> {
         java.set_profile(&script_setting(&script, &defaults, PROFILE.key).unwrap_or_default());
     }
     environment.java = Some(Arc::new(java));
-    let graphs =
-        tokio::task::spawn_blocking(move || plan_script_in(&script, defaults, environment));
-    let graphs = graphs.await.context("the planner failed")??;
+    let plan = async |batch_plan| -> anyhow::Result<Vec<v1::JobGraph>> {
+        let (script, defaults) = (script.clone(), defaults.clone());
+        let environment = Environment {
+            batch_plan,
+            ..environment.clone()
+        };
+        let graphs =
+            tokio::task::spawn_blocking(move || plan_script_in(&script, defaults, environment));
+        Ok(graphs.await.context("the planner failed")??)
+    };
+    let mut graphs = plan(v1::BatchPlan::Final).await?;
     let manifest = weir_snapshot::locate::manifest_with_status(&command.diff, &config.s3).await?;
+    for batch_plan in weir_sql::EARLIER_BATCH_PLANS {
+        if graphs
+            .iter()
+            .any(|graph| needs_earlier_batch_plan(graph, &manifest, CONNECTORS))
+        {
+            graphs = plan(batch_plan).await?;
+        }
+    }
     let (mut refusals, mut remedies) = (Vec::new(), Vec::new());
     for graph in &graphs {
         let fates = fates(graph, &manifest, CONNECTORS).map_err(anyhow::Error::msg)?;

@@ -65,3 +65,4 @@ pub use stack::with_large as with_large_stack;
 pub use statement::{JobStatement, Spanned, Statement};
 pub use submitted::{Environment, plan_script, plan_script_in};
 pub use suggest::nearest;
+pub use weir_upgrade::EARLIER_BATCH_PLANS;

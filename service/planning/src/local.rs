@@ -35,7 +35,9 @@ pub struct LocalScript<'a> {
 impl<'a> Local<'a> {
     /// A job without a checkpoint directory, and with the warnings of its plan.
     pub async fn plan(self, script: &LocalScript<'_>) -> Result<v1::JobGraph> {
-        let plan = self.script(script, self.key_groups().await).plan().await?;
+        let state = self.state().await;
+        let script = self.script(script, state.as_ref().and_then(State::key_groups));
+        let plan = script.plan_for(state.as_ref()).await?;
         let mut graph = Job::try_from(plan.graph)?.into_graph();
         graph.warnings = plan.warnings;
         remove_directories(&mut graph);
@@ -66,7 +68,7 @@ impl<'a> Local<'a> {
     }
 
     /// `None` also if the snapshot cannot be read, which the submission reports.
-    async fn key_groups(self) -> Option<u32> {
+    async fn state(self) -> Option<State> {
         let path = RESTORE_PATH.text(&self.spec.settings)?;
         let state = State::read(
             self.storage,
@@ -75,7 +77,7 @@ impl<'a> Local<'a> {
             self.connectors,
         )
         .await;
-        state.ok()?.key_groups()
+        state.ok()
     }
 
     fn script<'s>(self, script: &'s LocalScript<'_>, key_groups: Option<u32>) -> Script<'s>

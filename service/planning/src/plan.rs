@@ -7,7 +7,7 @@ use weir_application::reconcile::Refusal;
 use weir_application::spec::SpecError;
 use weir_job::rescale::Rescale;
 use weir_proto::v1;
-use weir_upgrade::{EARLIER_BATCH_PLANS, is_same_plan};
+use weir_upgrade::is_same_plan;
 
 use crate::context::Candidate;
 use crate::error::{Error, Result};
@@ -89,14 +89,8 @@ async fn plan_native(
         let message = "applies only to a Flink program, but the code is a SQL script";
         return Err(SpecError::new(&[field], message).into());
     }
-    let (mut plan, mut artifacts) = script.plan_detached().await?;
-    for batch_plan in EARLIER_BATCH_PLANS {
-        if !state.is_some_and(|state| state.needs_earlier_batch_plan(&plan.graph)) {
-            break;
-        }
-        script.settings.batch_plan = batch_plan;
-        (plan, artifacts) = script.plan_detached().await?;
-    }
+    let (plan, artifacts) = script.plan_detached(state).await?;
+    script.settings.batch_plan = plan.graph.batch_plan();
     let mut planned = Planned::new(plan, artifacts)?;
     if let Some(previous) = previous
         && differs_only_in_parallelism(script, &planned, previous).await
@@ -119,7 +113,7 @@ async fn differs_only_in_parallelism(
     // The planner chains operators by their parallelism, so only equal ones can be compared.
     let comparable = script
         .with_parallelism(stored_parallelism)
-        .plan_detached()
+        .plan_detached(None)
         .await;
     comparable.is_ok_and(|(plan, _)| is_same_plan(&plan.graph, &previous.plan))
         && Rescale::whole(planned.parallelism)

@@ -4,11 +4,13 @@ use weir_job::artifacts;
 use weir_proto::v1;
 use weir_sql::hosting::{HostedScript, needs_flink};
 use weir_sql::{Environment, PlannedScript, Properties, SessionDefaults};
+use weir_upgrade::EARLIER_BATCH_PLANS;
 
 use crate::context::{Candidate, SqlPlanner, run_planner};
 use crate::error::Result;
 use crate::files::Artifacts;
 use crate::settings::{Code, Plan, Settings, Target};
+use crate::state::State;
 
 /// A script with all inputs of its plan.
 #[derive(Clone, Copy)]
@@ -27,9 +29,21 @@ impl Script<'_> {
         Ok(self.settings.complete(graph)?)
     }
 
-    /// The plan as a version stores it: without the content of its files.
-    pub async fn plan_detached(self) -> Result<(Plan, Artifacts)> {
+    /// A batch job gets the operators whose state it starts from.
+    pub async fn plan_for(mut self, state: Option<&State>) -> Result<Plan> {
         let mut plan = self.plan().await?;
+        for batch_plan in EARLIER_BATCH_PLANS {
+            if state.is_some_and(|state| state.needs_earlier_batch_plan(&plan.graph)) {
+                self.settings.batch_plan = batch_plan;
+                plan = self.plan().await?;
+            }
+        }
+        Ok(plan)
+    }
+
+    /// The plan as a version stores it: without the content of its files.
+    pub async fn plan_detached(self, state: Option<&State>) -> Result<(Plan, Artifacts)> {
+        let mut plan = self.plan_for(state).await?;
         let mut files = artifacts::detach(&mut plan.graph)?;
         files.push(self.text.to_owned().into());
         Ok((

@@ -39,5 +39,7 @@ fn a_job_manager_plans_the_script_in_the_same_way() {
     let site = Site::with_cluster();
     write(&site.path("resumed.sql"), resumed(2, &job(&site)));
     site.call(&["job", "run", "resumed.sql", "--wait"]);
+    let prediction = site.call(&["job", "plan", "resumed.sql", "--diff", "savepoint"]);
+    assert!(!prediction.contains("drop"), "{prediction}");
     assert_output(&site);
 }

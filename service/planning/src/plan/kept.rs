@@ -63,7 +63,7 @@ pub async fn decide(
             ..settings
         },
     };
-    let again = original.plan_detached().await;
+    let again = original.plan_detached(None).await;
     if again.is_ok_and(|(plan, _)| is_same_plan(&plan.graph, &previous.plan)) {
         return Ok(StoredPlan::Current);
     }
