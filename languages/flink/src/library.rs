@@ -132,11 +132,6 @@ impl Library {
         paths.insert(0, self.host_jar.clone());
         paths
     }
-
-    /// What Flink calls `FLINK_OPT_DIR`.
-    pub fn opt_dir(&self) -> PathBuf {
-        self.dir.join(lock_file::OPT)
-    }
 }
 
 /// The jars as the value of `-cp`.

@@ -10,13 +10,15 @@
 mod error;
 mod frame;
 mod handles;
+#[cfg(test)]
+mod java_messages;
 mod machine;
 mod natives;
 mod objects;
 mod packed;
 
 pub use error::JvmError;
-pub use frame::Frame;
+pub use frame::{Frame, path_text};
 pub use handles::Exported;
 pub use machine::Jvm;
 pub use objects::{Channels, Endpoint, Input, Store, TABLE};

@@ -63,7 +63,7 @@ fn next<'a>(env: &mut Env<'a>, _: JClass<'a>, endpoint: jlong) -> Result<Parts<'
 
 fn call<'a>(env: &mut Env<'a>, _: JClass<'a>, id: jlong, parts: Parts<'a>) -> Result<Parts<'a>> {
     let request = frame_from_java(env, &parts)?;
-    let reply = throwing(env, || ENDPOINTS.get(id)?.call(request.spliced()?))?;
+    let reply = throwing(env, || ENDPOINTS.get(id)?.call(request))?;
     frame_to_java(env, &reply)
 }
 
@@ -234,8 +234,8 @@ fn nullable<'a>(env: &mut Env<'a>, bytes: Option<Bytes>) -> Result<JByteArray<'a
 }
 
 fn frame_to_java<'a>(env: &mut Env<'a>, frame: &Frame) -> Result<Parts<'a>> {
-    let header = env.byte_array_from_slice(&frame.header)?;
-    let parts = JObjectArray::<JByteArray<'_>>::new(env, frame.payloads.len() + 1, &header)?;
+    let message = env.byte_array_from_slice(&frame.message)?;
+    let parts = JObjectArray::<JByteArray<'_>>::new(env, frame.payloads.len() + 1, &message)?;
     for (index, payload) in frame.payloads.iter().enumerate() {
         let part = env.byte_array_from_slice(payload)?;
         parts.set_element(env, index + 1, &part)?;
@@ -252,10 +252,10 @@ fn frame_from_java<'a>(env: &mut Env<'a>, parts: &Parts<'a>) -> Result<Frame> {
         env.delete_local_ref(part);
         bytes
     };
-    let header = read(0)?;
+    let message = read(0)?;
     let payloads = (1..count).map(|index| read(index).map(Bytes::from));
     Ok(Frame {
-        header,
+        message,
         payloads: payloads.collect::<Result<_>>()?,
     })
 }

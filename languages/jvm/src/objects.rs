@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use weir_common::ids::CheckpointId;
-use weir_dataflow::{KeyedState, Result, StateTable};
+use weir_dataflow::{Error, KeyedState, Result, StateTable};
 
 use crate::Frame;
 
@@ -12,11 +12,15 @@ pub const TABLE: StateTable = weir_dataflow::state::HOSTED_TABLE;
 
 /// The Rust side of `weir.host.bridge.Endpoint`.
 pub trait Endpoint: Send + Sync {
-    /// Blocks until there is a message for Java. `None`: the endpoint is closed.
-    fn next(&self) -> Option<Frame>;
+    /// Blocks until there is a message for Java. `None`: the endpoint is closed, or never has any.
+    fn next(&self) -> Option<Frame> {
+        None
+    }
 
     /// Handles a message from Java. May block.
-    fn call(&self, frame: Frame) -> Result<Frame>;
+    fn call(&self, _: Frame) -> Result<Frame> {
+        Err(Error::Internal("the endpoint takes no messages".to_owned()))
+    }
 }
 
 /// What a subtask's input gate delivers.

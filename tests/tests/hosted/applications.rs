@@ -196,8 +196,9 @@ fn is_updated_and_rescaled_exactly(line: &'static str) {
     assert_eq!(assert_exact(counts.lines("repeated")), ["v1", "v2"]);
 
     let snapshot = counts.service.status("counts")["latest_snapshot"]["path"].take();
-    let state =
-        |action| hosted::finish(hosted::weir().args(["state", action, snapshot.as_str().unwrap()]));
+    let state = |action| {
+        hosted::finish(hosted::weir().args(["job", "state", action, snapshot.as_str().unwrap()]))
+    };
     let listed = state("ls");
     for part in [
         &format!("Flink {line}"),

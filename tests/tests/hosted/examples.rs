@@ -16,7 +16,7 @@ fn check(project: &str, line: &str, arguments: &[&str]) {
     let mut command = weir();
     command
         .current_dir(&directory)
-        .args(["run", "--local"])
+        .args(["job", "run", "--local"])
         .arg(jar(&directory, line));
     if line != default_line(project) {
         command.args(["--flink", line]);

@@ -39,7 +39,7 @@ impl Cluster {
         let (master, address) = Master::start().await;
         let directory = tempfile::tempdir().unwrap();
         let mut command = hosted::weir();
-        command.arg("taskmanager");
+        command.args(["cluster", "taskmanager"]);
         for setting in [
             format!("cluster_id={CLUSTER}"),
             format!("taskmanager.jobmanagers=[\"{address}\"]"),

@@ -153,7 +153,7 @@ fn a_wrong_file_or_flag_is_refused_before_a_jvm_starts() {
         finish(
             weir()
                 .current_dir(&dir)
-                .args(["run", "--local"])
+                .args(["job", "run", "--local"])
                 .args(arguments),
         )
     };
@@ -273,6 +273,7 @@ fn a_sql_script_runs_locally_too() {
     let file = dir.path().join("job.sql");
     fs::write(&file, script).unwrap();
     let said = weir_says(&[
+        "job",
         "run",
         "--local",
         Path::to_str(&file).unwrap(),

@@ -117,6 +117,45 @@ fn the_drivers_ports_are_closed_to_other_users() {
     assert_eq!(said.fine().trim(), "[True, False, True, False]", "{said:?}");
 }
 
+/// Its function asks its own control service as root, and then as `nobody`.
+const ASKS_BEAM: &str = r#"
+from pyflink.datastream import StreamExecutionEnvironment
+
+def answers(user):
+    import os, subprocess, sys
+    ask = f"""
+import os, grpc
+channel = grpc.insecure_channel({os.environ['CONTROL_API_SERVICE_DESCRIPTOR'].split('"')[1]!r})
+call = channel.unary_unary('/org.apache.beam.model.fn_execution.v1.BeamFnControl/GetProcessBundleDescriptor')
+os.seteuid({user})
+try:
+    call(b'', timeout=30)
+except grpc.RpcError as error:
+    print(error.code().name)
+"""
+    return subprocess.run([sys.executable, "-c", ask], capture_output=True, text=True).stdout.strip()
+
+environment = StreamExecutionEnvironment.get_execution_environment()
+environment.set_parallelism(1)
+environment.from_collection([0, 65534]).map(answers).print()
+environment.execute()
+"#;
+
+#[test]
+#[ignore = "long: make test-full"]
+fn the_ports_of_beam_are_closed_to_other_users() {
+    if !can_switch_users() {
+        return;
+    }
+    install("2.3");
+    let directory = tempfile::tempdir().unwrap();
+    let script = directory.path().join("ask.py");
+    fs::write(&script, ASKS_BEAM).unwrap();
+    let said = finish(&mut local(&script, "2.3"));
+    let codes = Vec::from_iter(said.fine().lines());
+    assert_eq!(codes, ["NOT_FOUND", "UNKNOWN"], "{said:?}");
+}
+
 #[test]
 #[ignore = "long: make test-full"]
 fn mistakes_are_reported_with_their_cause() {

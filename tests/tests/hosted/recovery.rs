@@ -295,7 +295,7 @@ mod generate {
         site.environment = hosted::environment();
         site.start("127.0.0.1", STORAGE);
         let mut command = site.command();
-        command.arg("run").arg(jar);
+        command.args(["job", "run"]).arg(jar);
         command.args(["--flink", line, "--parallelism", "2"]);
         let submitted = run_to_files(&mut command, "SLOW", Path::new(OUTPUT));
         site.wait("rows are committed", || {

@@ -182,7 +182,7 @@ fn run_submits_a_script_to_a_cluster_and_refuses_a_query() {
         service.write("job.sql", script);
         finish(
             service
-                .command(&["run", "--wait", "job.sql"])
+                .command(&["job", "run", "--wait", "job.sql"])
                 .envs(environment()),
         )
     };
@@ -225,12 +225,12 @@ fn a_script_with_hosted_state_stays_hosted() {
 
     let submit = |script: &str, flags: &[&str]| {
         service.write("job.sql", script);
-        let mut command = service.command(&["run", "job.sql"]);
+        let mut command = service.command(&["job", "run", "job.sql"]);
         finish(command.args(flags).envs(environment()))
     };
     let job = submit(&forced, &[]).fine().trim().to_owned();
     let stop = || {
-        let said = service.weir(&["stop", &job, "--savepoint", "savepoints"]);
+        let said = service.weir(&["job", "stop", &job, "--savepoint", "savepoints"]);
         (said.code == Some(0)).then_some(said.out)
     };
     let savepoint = eventually("the job runs and can stop", TIMEOUT, stop).unwrap();

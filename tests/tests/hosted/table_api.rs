@@ -136,7 +136,7 @@ fn an_application_keeps_the_engine_of_its_state() {
 fn a_job_on_a_cluster_keeps_the_engine_of_its_savepoint() {
     let service = serve("2.3", &[]);
     let submit = |flags: &[&str]| {
-        let mut command = service.command(&["run"]);
+        let mut command = service.command(&["job", "run"]);
         finish(
             command
                 .arg(jar(PROGRAM, "2.3"))
@@ -146,8 +146,13 @@ fn a_job_on_a_cluster_keeps_the_engine_of_its_savepoint() {
     };
     let stop = |submitted: &Said| {
         let attempt = || {
-            let said =
-                service.weir(&["stop", submitted.fine().trim(), "--savepoint", "savepoints"]);
+            let said = service.weir(&[
+                "job",
+                "stop",
+                submitted.fine().trim(),
+                "--savepoint",
+                "savepoints",
+            ]);
             (said.code == Some(0)).then(|| format!("--from-savepoint={}", said.out.trim()))
         };
         eventually("the job runs and can stop", TIMEOUT, attempt).unwrap()

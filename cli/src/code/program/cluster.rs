@@ -5,20 +5,19 @@ use std::collections::BTreeSet;
 use std::io::{Write, stdout};
 
 use anyhow::{Context, bail};
-use bytes::Bytes;
 use serde_json::json;
 use weir_common::config::Config;
 use weir_common::problem::Problem;
+use weir_proto::jvm::program_request::Kind as Request;
+use weir_proto::jvm::{JobDescription, ProgramReply};
 use weir_proto::v1::{self, JobState};
 
 use super::engine::{self, Engine, HOSTED_STATE, hosting_warning};
 use super::launch::{Launched, artifacts};
-use super::messages::{JobDescription, Request};
-use super::session::Reply;
 use super::watch::{Job, Watcher, failure_report};
 use crate::args::OutputFormat;
 use crate::client::embedded::EmbeddedCluster;
-use crate::client::jobs::{absolute, state_name};
+use crate::client::jobs::absolute;
 use crate::code::files::upload;
 use crate::output::errors::asks_for_hosting;
 use crate::output::terminal::notice;
@@ -82,53 +81,50 @@ impl<'a> Cluster<'a> {
         }
     }
 
-    pub async fn answer(&self, request: Request, payloads: Vec<Bytes>) -> anyhow::Result<Reply> {
+    pub async fn answer(&self, request: Request) -> anyhow::Result<ProgramReply> {
         let client = &self.jobs.client;
-        let header = match request {
-            Request::Artifact { path } => return self.program.register(path).await,
-            Request::Explain(request) => return Ok(engine::explain(self.program, *request).await),
-            Request::Accumulators { job_id } if self.native_jobs.borrow().contains(&job_id) => {
-                json!({})
+        let mut reply = ProgramReply::default();
+        match request {
+            Request::Artifact(path) => return self.program.register(path).await,
+            Request::Explain(request) => return Ok(engine::explain(self.program, request).await),
+            Request::AwaitEnd(job_id) => return self.result(&job_id).await,
+            Request::Accumulators(job_id) if self.native_jobs.borrow().contains(&job_id) => {}
+            Request::Accumulators(job_id) => reply.results = self.accumulators(job_id).await?,
+            Request::Call(call) => {
+                // It fails while the job starts or restarts. The program decides whether to try again.
+                let answer = client.client.programs().call_program(call).await;
+                reply.results = vec![answer.map_err(Problem::from)?.into_inner().response];
             }
-            Request::Accumulators { job_id } => return self.accumulators(job_id).await,
-            Request::Call { job_id } => return self.call(job_id, payloads.concat()).await,
-            Request::Locate { path } => self.locate(path).await?,
-            Request::Submit(job) => json!({"job_id": self.submit(&job).await?}),
-            Request::Status { job_id } => {
-                let job = self.jobs.poll(&job_id).await?.job.unwrap_or_default();
-                json!({"state": state_name(job.state())})
+            Request::Locate(path) => {
+                reply.path = absolute(Some(path))?;
+                // The path may be readable only on the cluster, which reports a wrong one.
+                let found = weir_snapshot::flink::checkpoint_id(&reply.path, &self.config.s3).await;
+                reply.written_by_flink = matches!(found, Ok(Some(_)));
             }
-            Request::Wait { job_id } => self.result(&job_id).await?,
-            Request::Cancel { job_id } => {
+            Request::Submit(job) => reply.job_id = self.submit(&job).await?,
+            Request::Status(job_id) => {
+                reply.state = self.jobs.poll(&job_id).await?.job.unwrap_or_default().state;
+            }
+            Request::Cancel(job_id) => {
                 self.jobs
                     .update(&job_id, |job| job.cancelled_by_program = true);
                 client.cancel(&job_id).await?;
-                json!({})
             }
-            Request::Savepoint { job_id, directory } => {
-                let directory = absolute(Some(directory).filter(|it| !it.is_empty()))?;
-                json!({"path": client.savepoint(job_id, directory).await?})
+            Request::Savepoint(request) => {
+                let directory = absolute(Some(request.directory).filter(|path| !path.is_empty()))?;
+                reply.path = if request.stop {
+                    client
+                        .stop(request.job_id, directory, request.drain)
+                        .await?
+                } else {
+                    client.savepoint(request.job_id, directory).await?
+                };
             }
-            Request::Stop {
-                job_id,
-                directory,
-                drain,
-            } => {
-                let directory = absolute(Some(directory).filter(|it| !it.is_empty()))?;
-                json!({"path": client.stop(job_id, directory, drain).await?})
-            }
-            Request::Launch | Request::Ended { .. } | Request::Exit { .. } => {
+            Request::Launch(_) | Request::Returned(_) | Request::Failed(_) | Request::Exit(_) => {
                 bail!("unexpected request from the JVM: {request:?}")
             }
-        };
-        Ok(header.into())
-    }
-
-    async fn locate(&self, path: String) -> anyhow::Result<serde_json::Value> {
-        let path = absolute(Some(path))?;
-        // The path may be readable only on the cluster, which reports a wrong one.
-        let found = weir_snapshot::flink::checkpoint_id(&path, &self.config.s3).await;
-        Ok(json!({"written_by_flink": matches!(found, Ok(Some(_))), "path": path}))
+        }
+        Ok(reply)
     }
 
     async fn submit(&self, job: &JobDescription) -> anyhow::Result<String> {
@@ -254,53 +250,36 @@ impl<'a> Cluster<'a> {
         Ok(())
     }
 
-    async fn result(&self, job_id: &str) -> anyhow::Result<serde_json::Value> {
+    async fn result(&self, job_id: &str) -> anyhow::Result<ProgramReply> {
         let answer = self.jobs.wait(job_id).await?;
         self.jobs.update(job_id, |job| job.result_delivered = true);
         // The cluster keeps unused uploads for a limited time only.
         self.uploaded.borrow_mut().clear();
         let job = answer.job.clone().unwrap_or_default();
         let failure = answer.failure.as_ref().map_or(&job.error, |it| &it.message);
-        Ok(json!({
-            "state": state_name(job.state()),
-            "runtime_ms": (job.ended_ms - job.submitted_ms).max(0),
-            "failure": failure,
-            "report": (job.state() == JobState::Failed).then(|| failure_report(&job)),
-        }))
+        Ok(ProgramReply {
+            state: job.state,
+            runtime_ms: u64::try_from(job.ended_ms - job.submitted_ms).unwrap_or(0),
+            failure: failure.clone(),
+            report: failure_report(&job),
+            ..Default::default()
+        })
     }
 
-    async fn accumulators(&self, job_id: String) -> anyhow::Result<Reply> {
+    async fn accumulators(&self, job_id: String) -> anyhow::Result<Vec<Vec<u8>>> {
         let request = v1::GetProgramResultRequest { job_id };
         let mut programs = self.jobs.client.client.programs();
-        let parts = match programs.get_program_result(request).await {
-            Ok(answer) => answer.into_inner().accumulators,
+        match programs.get_program_result(request).await {
+            Ok(answer) => Ok(answer.into_inner().accumulators),
             // The job has finished all the same, and most programs read no accumulators.
             Err(status) if status.code() == tonic::Code::NotFound => {
                 self.warn(format!(
                     "the job's accumulators are lost: {}",
                     status.message()
                 ));
-                Vec::new()
+                Ok(Vec::new())
             }
-            Err(status) => return Err(Problem::from(status).into()),
-        };
-        Ok(Reply {
-            header: json!({}),
-            payloads: parts.into_iter().map(Bytes::from).collect(),
-        })
-    }
-
-    async fn call(&self, job_id: String, request: Vec<u8>) -> anyhow::Result<Reply> {
-        let request = v1::CallProgramRequest { job_id, request };
-        // It fails while the job starts or restarts. The program decides whether to try again.
-        let mut programs = self.jobs.client.client.programs();
-        let answer = programs
-            .call_program(request)
-            .await
-            .map_err(Problem::from)?;
-        Ok(Reply {
-            header: json!({}),
-            payloads: vec![answer.into_inner().response.into()],
-        })
+            Err(status) => Err(Problem::from(status).into()),
+        }
     }
 }

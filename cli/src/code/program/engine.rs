@@ -4,15 +4,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{anyhow, bail};
-use serde_json::json;
 use weir_common::settings::PLANNER;
+use weir_proto::jvm::{Explanation, JobDescription, ProgramReply};
 use weir_proto::v1;
 use weir_sql::SqlError;
 use weir_sql::java::JavaResolver;
 
 use super::launch::Launched;
-use super::messages::{Explanation, JobDescription};
-use super::session::Reply;
 use super::table::TablePlanner;
 use crate::code::java::Resolver;
 
@@ -62,10 +60,10 @@ pub async fn choose(
     }
 }
 
-/// Answers [`Request::Explain`](super::messages::Request::Explain).
-pub async fn explain(program: &Launched, request: Explanation) -> Reply {
+/// Answers `ProgramRequest.explain`.
+pub async fn explain(program: &Launched, request: Explanation) -> ProgramReply {
     let job = JobDescription {
-        table: Some(request.table),
+        table: request.table,
         jars: request.jars,
         ..Default::default()
     };
@@ -85,7 +83,10 @@ pub async fn explain(program: &Launched, request: Explanation) -> Reply {
         Ok(plan) => format!("== Engine ==\nNative\n\n{plan}"),
         Err(reason) => format!("== Engine ==\nHosted: {reason:#}\n\n{}", request.flink_plan),
     };
-    json!({"text": text}).into()
+    ProgramReply {
+        text,
+        ..Default::default()
+    }
 }
 
 /// For a job that has not asked for Weir's planner, but qualifies.

@@ -5,10 +5,10 @@ use weir_common::settings::{
     CHECKPOINT_INTERVAL, FIXED_DELAY_ATTEMPTS, IGNORE_UNCLAIMED_STATE, PARALLELISM,
     RESTART_STRATEGY, RESTORE_PATH,
 };
+use weir_proto::jvm::{JobDescription, PlannedOperator, PlannedVertex};
 use weir_proto::v1::{self, Partitioning};
 use weir_sql::SessionOptions;
 
-use super::messages::{Edge, JobDescription, Operator, Vertex};
 use super::settings::Settings;
 
 const COLLECT_INTERVAL: &str = "1 s";
@@ -42,7 +42,7 @@ pub fn build(
         ));
     }
     Ok(v1::JobGraph {
-        format_version: weir_proto::BASE_JOB_GRAPH_VERSION,
+        format_version: weir_proto::JOB_GRAPH_VERSION,
         name: job.name.clone(),
         max_parallelism: default_max_parallelism(&job.vertices),
         vertices: (0..).zip(&job.vertices).map(vertex).collect(),
@@ -108,7 +108,7 @@ pub fn options(
 }
 
 /// Flink's rule, for the vertices without a maximum of their own. If there are none, the largest maximum.
-fn default_max_parallelism(vertices: &[Vertex]) -> u32 {
+fn default_max_parallelism(vertices: &[PlannedVertex]) -> u32 {
     let without = vertices.iter().filter(|vertex| vertex.max_parallelism == 0);
     match without
         .map(|vertex| vertex.parallelism.min(MAX_KEY_GROUPS))
@@ -125,7 +125,7 @@ fn default_max_parallelism(vertices: &[Vertex]) -> u32 {
     }
 }
 
-fn vertex((id, vertex): (u32, &Vertex)) -> v1::Vertex {
+fn vertex((id, vertex): (u32, &PlannedVertex)) -> v1::Vertex {
     v1::Vertex {
         id,
         name: vertex.name.clone(),
@@ -138,22 +138,17 @@ fn vertex((id, vertex): (u32, &Vertex)) -> v1::Vertex {
     }
 }
 
-fn operator(operator: &Operator) -> v1::Operator {
+fn operator(operator: &PlannedOperator) -> v1::Operator {
     v1::Operator {
         uid: operator.id.clone(),
         name: operator.name.clone(),
         lineage: operator.uid_hash.clone(),
-        kind: Some(v1::operator::Kind::Hosted(v1::HostedOperator {
-            keyed: operator.keyed,
-            source: operator.source,
-            sink: operator.sink,
-            user_uid: operator.uid.clone(),
-        })),
+        kind: operator.traits.clone().map(v1::operator::Kind::Hosted),
         ..Default::default()
     }
 }
 
-fn edge((id, edge): (u32, &Edge)) -> v1::Edge {
+fn edge((id, edge): (u32, &v1::JarEdge)) -> v1::Edge {
     let partitioning = match (edge.forward, edge.pointwise) {
         (true, _) => Partitioning::Forward,
         (false, true) => Partitioning::Pointwise,
@@ -204,7 +199,7 @@ mod tests {
         let max = |vertices: &[(u32, u32)]| {
             let vertices = vertices
                 .iter()
-                .map(|&(parallelism, max_parallelism)| Vertex {
+                .map(|&(parallelism, max_parallelism)| PlannedVertex {
                     parallelism,
                     max_parallelism,
                     ..Default::default()

@@ -4,15 +4,15 @@ use std::cell::RefCell;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
-use serde_json::json;
 use weir_common::config::Config;
 use weir_common::private_files;
 use weir_flink::{Line, LineChoice, Package};
+use weir_jvm::path_text;
+use weir_proto::jvm::{JobDescription, Launch, ProgramReply};
 use weir_proto::v1::{self, program::Kind};
 
 use super::kinds::{self, Preparation};
-use super::messages::{JobDescription, Launch};
-use super::session::{Reply, Session};
+use super::session::Session;
 use super::settings::{self, Settings};
 use super::{LocalProgram, graph};
 use crate::code::files::{self, Files};
@@ -84,14 +84,13 @@ impl Launched {
             name: artifact.name.clone(),
             main_class: entry.main_class,
             arguments: entry.arguments,
-            jars: entry.jars,
+            jar_paths: entry.jars.iter().map(path_text).collect(),
             python: entry.python,
             settings: for_main,
             properties: program.properties_json.clone(),
-            scratch: scratch.path().to_owned(),
-            // A script's engine is already chosen, and an older job manager expects a hosted graph.
-            follows_tables: program.kind() != Kind::Sql
-                && (mode != Mode::Planning || program.native.is_some()),
+            scratch_path: path_text(scratch.path()),
+            // A script's engine is already chosen.
+            follows_tables: program.kind() != Kind::Sql,
             describes_all_tables: mode == Mode::Planning,
         };
         let launched = Self {
@@ -122,18 +121,16 @@ impl Launched {
     /// The files of the artifacts with these hashes.
     pub fn paths(&self, hashes: &[String]) -> anyhow::Result<Vec<String>> {
         let files = self.files.borrow();
-        let path = |hash: &String| -> anyhow::Result<String> {
-            Ok(files
-                .path(&files.artifact(hash)?)?
-                .to_string_lossy()
-                .into_owned())
-        };
+        let path = |hash: &String| Ok(path_text(files.path(&files.artifact(hash)?)?));
         hashes.iter().map(path).collect()
     }
 
-    /// Answers [`Request::Artifact`](super::messages::Request::Artifact).
-    pub async fn register(&self, path: PathBuf) -> anyhow::Result<Reply> {
-        Ok(json!({"sha256": self.add(path).await?.sha256}).into())
+    /// Answers `ProgramRequest.artifact`.
+    pub async fn register(&self, path: String) -> anyhow::Result<ProgramReply> {
+        Ok(ProgramReply {
+            sha256: self.add(path.into()).await?.sha256,
+            ..Default::default()
+        })
     }
 
     async fn add(&self, path: PathBuf) -> anyhow::Result<v1::Artifact> {
@@ -152,7 +149,7 @@ impl Launched {
 
     /// The hosted graph of a job, whose artifacts have no content.
     pub async fn graph(&self, job: &JobDescription, local: bool) -> anyhow::Result<v1::JobGraph> {
-        let plan = self.add(job.plan.clone()).await?;
+        let plan = self.add(PathBuf::from(&job.plan_path)).await?;
         let files = self.files.borrow();
         let artifacts = |hashes: &[String]| -> anyhow::Result<Vec<_>> {
             hashes.iter().map(|hash| files.artifact(hash)).collect()
@@ -161,10 +158,7 @@ impl Launched {
             plan: Some(plan),
             jars: artifacts(&job.jars)?,
             files: artifacts(&job.files)?,
-            cdc_sources: Vec::from_iter(job.cdc_sources.iter().map(|source| v1::CdcSource {
-                table: source.table.clone(),
-                replication_slot: source.replication_slot.clone(),
-            })),
+            cdc_sources: job.cdc_sources.clone(),
             ..self.template.clone()
         };
         graph::build(job, hosted, &self.settings, local)

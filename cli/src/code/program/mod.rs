@@ -7,7 +7,6 @@ mod graph;
 mod kinds;
 mod launch;
 mod load;
-mod messages;
 mod plan;
 mod properties;
 mod run;

@@ -10,18 +10,18 @@ use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 use prost::Message;
-use serde_json::json;
 use weir_common::config::Config;
 use weir_common::private_files;
 use weir_common::settings::PLANNER;
+use weir_proto::jvm::program_request::Kind as Request;
+use weir_proto::jvm::{JobDescription, ProgramReply};
 use weir_proto::v1::{self, program::Kind};
 
 use super::LocalProgram;
 use super::engine::{self, Engine};
 use super::launch::{Launched, Mode, artifacts};
 use super::load::kind_of_content;
-use super::messages::{JobDescription, Request};
-use super::session::{Call, Replier, Reply, Session};
+use super::session::{Call, Replier, Session};
 use crate::args::PlanProgramArgs;
 use crate::args::key_values;
 use crate::code::files::Files;
@@ -65,9 +65,10 @@ async fn write_graph(config: &Config, args: &PlanProgramArgs) -> anyhow::Result<
     let produced = artifacts(&mut graph);
     let produced = produced.filter(|artifact| !given.contains(&artifact.sha256));
     export(produced, &launched.files.borrow(), &args.output)?;
-    job.replier.send(Ok(
-        json!({"job_id": uuid::Uuid::new_v4().simple().to_string()}).into(),
-    ));
+    job.replier.send(Ok(ProgramReply {
+        job_id: uuid::Uuid::new_v4().simple().to_string(),
+        ..Default::default()
+    }));
     let second = next_job(&mut session, &launched, &flink_savepoint, false);
     if let Ok(second) = tokio::time::timeout(SECOND_JOB_TIMEOUT, second).await
         && let Some(second) = second?
@@ -103,7 +104,7 @@ async fn graph_of(launched: &Launched, job: &JobDescription) -> anyhow::Result<v
 }
 
 struct Submission {
-    description: Box<JobDescription>,
+    description: JobDescription,
     replier: Replier,
 }
 
@@ -115,16 +116,19 @@ async fn next_job(
     is_first: bool,
 ) -> anyhow::Result<Option<Submission>> {
     loop {
-        let Call {
-            request, replier, ..
-        } = session.next().await?;
+        let Call { request, replier } = session.next().await?;
         let reply = match request {
-            Request::Artifact { path } => launched.register(path).await,
-            Request::Explain(request) => Ok(engine::explain(launched, *request).await),
-            Request::Locate { path } => {
-                Ok(json!({"written_by_flink": path == flink_savepoint, "path": path}).into())
-            }
-            Request::Status { .. } => Ok(json!({"state": "RUNNING"}).into()),
+            Request::Artifact(path) => launched.register(path).await,
+            Request::Explain(request) => Ok(engine::explain(launched, request).await),
+            Request::Locate(path) => Ok(ProgramReply {
+                written_by_flink: path == flink_savepoint,
+                path,
+                ..Default::default()
+            }),
+            Request::Status(_) => Ok(ProgramReply {
+                state: v1::JobState::Running.into(),
+                ..Default::default()
+            }),
             Request::Submit(description) => {
                 return Ok(Some(Submission {
                     description,
@@ -135,11 +139,9 @@ async fn next_job(
                 // Dropping it would make main() go on with an exception.
                 let replier = ManuallyDrop::new(replier);
                 return match last {
-                    Request::Ended {
-                        failure: Some(failure),
-                    } => bail!(failure),
-                    Request::Exit { caller } => {
-                        ManuallyDrop::into_inner(replier).send(Ok(Reply::default()));
+                    Request::Failed(failure) => bail!(failure),
+                    Request::Exit(caller) => {
+                        ManuallyDrop::into_inner(replier).send(Ok(ProgramReply::default()));
                         ensure!(
                             !is_first,
                             "{} called System.exit() at {caller} before it submitted a job; check \

@@ -5,12 +5,13 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use weir_common::config::Config;
 use weir_common::settings::{JOB_NAME, PARALLELISM};
+use weir_proto::jvm::ProgramReply;
+use weir_proto::jvm::program_request::Kind as Request;
 use weir_proto::v1::{JobState, program::Kind};
 
 use super::cluster::{Cluster, RunOptions, Target};
 use super::launch::{Launched, Mode};
-use super::messages::Request;
-use super::session::{Call, Reply, Session};
+use super::session::{Call, Session};
 use super::watch::headline;
 use super::{LocalProgram, settings};
 use crate::client::resume;
@@ -92,26 +93,20 @@ async fn serve(session: &mut Session, cluster: &Cluster<'_>, interrupts: &mut In
             ended = &mut jobs_ended, if main_returned => break ended.map_or_else(End::Failed, |()| End::Completed),
             () = interrupts.next() => break End::Interrupted,
         };
-        let Call {
-            request,
-            payloads,
-            replier,
-        } = match call {
+        let Call { request, replier } = match call {
             Ok(call) => call,
             Err(error) => break End::Failed(error),
         };
         let end = match request {
-            Request::Ended {
-                failure: Some(failure),
-            } => Some(End::Failed(anyhow!(failure))),
-            Request::Ended { failure: None } => (!cluster.options.wait).then_some(End::Completed),
-            Request::Exit { caller } => Some(End::Exited { caller }),
+            Request::Failed(failure) => Some(End::Failed(anyhow!(failure))),
+            Request::Returned(_) => (!cluster.options.wait).then_some(End::Completed),
+            Request::Exit(caller) => Some(End::Exited { caller }),
             request => {
-                answers.push(async move { replier.send(cluster.answer(request, payloads).await) });
+                answers.push(async move { replier.send(cluster.answer(request).await) });
                 continue;
             }
         };
-        replier.send(Ok(Reply::default()));
+        replier.send(Ok(ProgramReply::default()));
         match end {
             Some(end) => break end,
             None => main_returned = true,

@@ -4,13 +4,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 
 use anyhow::{Context, anyhow};
-use bytes::Bytes;
-use serde_json::{Value, json};
 use tokio::sync::{mpsc, oneshot};
 use weir_flink::Runtime;
 use weir_jvm::{Endpoint, Frame, Jvm, JvmError};
+use weir_proto::jvm::program_request::Kind as Request;
+use weir_proto::jvm::{ExitStatus, Launch, ProgramReply, ProgramRequest};
 
-use super::messages::{Launch, Request};
 use crate::output::errors;
 
 const QUEUED_CALLS: usize = 64;
@@ -19,33 +18,23 @@ static HAS_RUN_A_PROGRAM: AtomicBool = AtomicBool::new(false);
 /// A request from Java, whose thread waits for the reply.
 pub struct Call {
     pub request: Request,
-    pub payloads: Vec<Bytes>,
     pub replier: Replier,
 }
 
-#[derive(Debug, Default)]
-pub struct Reply {
-    pub header: Value,
-    pub payloads: Vec<Bytes>,
-}
+pub struct Replier(oneshot::Sender<ProgramReply>);
 
-impl From<Value> for Reply {
-    fn from(header: Value) -> Self {
-        Self {
-            header,
-            payloads: Vec::new(),
-        }
+impl Replier {
+    pub fn send(self, result: anyhow::Result<ProgramReply>) {
+        let reply = result.unwrap_or_else(|error| refusal(errors::message(&error)));
+        // Java's thread waits until it has a reply.
+        self.0.send(reply).ok();
     }
 }
 
-pub struct Replier(oneshot::Sender<Reply>);
-
-impl Replier {
-    pub fn send(self, result: anyhow::Result<Reply>) {
-        let reply =
-            result.unwrap_or_else(|error| json!({"refused": errors::message(&error)}).into());
-        // Java's thread waits until it has a reply.
-        self.0.send(reply).ok();
+fn refusal(message: String) -> ProgramReply {
+    ProgramReply {
+        refused: Some(message),
+        ..Default::default()
     }
 }
 
@@ -57,7 +46,8 @@ pub struct Session {
 }
 
 struct Port {
-    launch: Launch,
+    /// The reply to the first request.
+    launch: ProgramReply,
     calls: mpsc::Sender<Call>,
     closed: (Mutex<bool>, Condvar),
 }
@@ -75,7 +65,10 @@ impl Session {
         HAS_RUN_A_PROGRAM.store(true, Ordering::Relaxed);
         let (sender, calls) = mpsc::channel(QUEUED_CALLS);
         let port = Arc::new(Port {
-            launch,
+            launch: ProgramReply {
+                launch: Some(launch),
+                ..Default::default()
+            },
             calls: sender,
             closed: Default::default(),
         });
@@ -126,21 +119,19 @@ impl Endpoint for Port {
     }
 
     fn call(&self, frame: Frame) -> weir_dataflow::Result<Frame> {
-        let request = match frame.parse()? {
-            Request::Launch => return Frame::new(&self.launch, Vec::new()),
-            request => request,
+        let request = match frame.parse::<ProgramRequest>()?.kind {
+            Some(Request::Launch(_)) | None => return Ok(Frame::new(&self.launch)),
+            Some(request) => request,
         };
         let (replier, replied) = oneshot::channel();
         let call = Call {
             request,
-            payloads: frame.payloads,
             replier: Replier(replier),
         };
         let sent = self.calls.blocking_send(call).ok();
         let reply = sent.and_then(|()| replied.blocking_recv().ok());
-        let reply =
-            reply.unwrap_or_else(|| json!({"refused": "the weir command is ending"}).into());
-        Frame::new(&reply.header, reply.payloads)
+        let reply = reply.unwrap_or_else(|| refusal("the weir command is ending".to_owned()));
+        Ok(Frame::new(&reply))
     }
 }
 
@@ -150,11 +141,8 @@ pub fn exit_through_jvm(code: u8) {
 
     impl Endpoint for ExitCode {
         fn next(&self) -> Option<Frame> {
-            None
-        }
-
-        fn call(&self, _: Frame) -> weir_dataflow::Result<Frame> {
-            Frame::new(&json!({"code": self.0}), Vec::new())
+            let code = self.0.into();
+            Some(Frame::new(&ExitStatus { code }))
         }
     }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use anyhow::{Context, anyhow, bail, ensure};
 use weir_common::settings::{CLASSPATHS, JARS, SCHEDULER, TABLE_PARALLELISM};
 use weir_connectors::CONNECTORS;
+use weir_proto::jvm::{JobDescription, TableJob, TableStatement};
 use weir_proto::v1;
 use weir_sql::java::JavaResolver;
 use weir_sql::options::{misspelled_key, unknown_key};
@@ -15,7 +16,6 @@ use weir_sql::{
 };
 
 use super::graph::{self, RETAINED_MAX};
-use super::messages::{JobDescription, TableJob, TableStatement};
 use super::settings::{self, Settings};
 
 /// Prefixes of the settings that only serve to run `main()`, or that name its temporary files.
@@ -168,11 +168,7 @@ impl TablePlanner {
                 .map_err(reason)?;
         }
         for (name, function) in &table.functions {
-            session.register_java_function(
-                name,
-                &function.class_name,
-                hex::decode(&function.instance)?,
-            );
+            session.register_java_function(name, &function.class_name, function.instance.clone());
         }
         Ok(session)
     }
@@ -196,8 +192,9 @@ fn checked(session: &mut Session, given: &TableStatement) -> anyhow::Result<Span
             "it runs a parsed statement in part, or more than once"
         );
     }
+    let results = Vec::from_iter(given.results.iter().map(|result| result.types.clone()));
     session
-        .check_result_types(&parsed.statement, &given.results)
+        .check_result_types(&parsed.statement, &results)
         .map_err(reason)?;
     Ok(parsed)
 }
@@ -216,22 +213,33 @@ fn reason(mut error: SqlError) -> anyhow::Error {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{Value, json};
+    use weir_proto::jvm::ColumnTypes;
 
     use super::*;
     use crate::code::program::engine::NoJvm;
 
-    fn planner(settings: Value, result: &str) -> TablePlanner {
-        let insert =
-            json!({"sql": "INSERT INTO t SELECT 'a', 1 + 1", "results": [["STRING", result]]});
-        let table = json!({
-            "settings": settings,
-            "definitions": [{"sql": "CREATE TABLE t (s STRING, n BIGINT) WITH ('connector' = 'print')", "results": []}],
-            "statements": [insert, insert],
-        });
+    fn planner(settings: &[(&str, &str)], result: &str) -> TablePlanner {
+        let insert = TableStatement {
+            sql: "INSERT INTO t SELECT 'a', 1 + 1".to_owned(),
+            results: vec![ColumnTypes {
+                types: vec!["STRING".to_owned(), result.to_owned()],
+            }],
+        };
+        let settings = settings
+            .iter()
+            .map(|&(key, value)| (key.into(), value.into()));
+        let table = TableJob {
+            settings: settings.collect(),
+            definitions: vec![TableStatement {
+                sql: "CREATE TABLE t (s STRING, n BIGINT) WITH ('connector' = 'print')".to_owned(),
+                results: Vec::new(),
+            }],
+            statements: vec![insert.clone(), insert],
+            ..Default::default()
+        };
         TablePlanner {
             job: JobDescription {
-                table: Some(serde_json::from_value(table).unwrap()),
+                table: Some(table),
                 ..Default::default()
             },
             defaults: [("pipeline.max-parallelism".to_owned(), "12".to_owned())].into(),
@@ -243,8 +251,13 @@ mod tests {
 
     #[test]
     fn the_settings_of_main_do_not_reach_the_job() {
-        let settings = json!({"execution.target": "weir", "python.files": "/a.py", "shop.region": "north", TABLE_PARALLELISM.key: "-1"});
-        let planner = planner(settings, "INT");
+        let settings = [
+            ("execution.target", "weir"),
+            ("python.files", "/a.py"),
+            ("shop.region", "north"),
+            (TABLE_PARALLELISM.key, "-1"),
+        ];
+        let planner = planner(&settings, "INT");
         let graph = planner.graph().unwrap();
         assert_eq!(
             Vec::from_iter(graph.options.keys()),
@@ -256,14 +269,13 @@ mod tests {
 
     #[test]
     fn another_type_or_an_unsupported_table_setting_is_a_reason() {
-        let reason = |settings, result| planner(settings, result).graph().unwrap_err().to_string();
-        assert!(reason(json!({}), "BIGINT").contains("BIGINT on Flink, but INT"));
+        let reason = |settings: &[(&str, &str)], result| {
+            planner(settings, result).graph().unwrap_err().to_string()
+        };
+        assert!(reason(&[], "BIGINT").contains("BIGINT on Flink, but INT"));
         assert!(
-            reason(
-                json!({"table.dynamic-table-options.enabled": "false"}),
-                "INT"
-            )
-            .contains("not supported")
+            reason(&[("table.dynamic-table-options.enabled", "false")], "INT")
+                .contains("not supported")
         );
     }
 }

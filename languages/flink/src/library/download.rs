@@ -5,7 +5,6 @@ use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use backon::Retryable;
 use futures::stream::{FuturesUnordered, TryStreamExt};
 use reqwest::StatusCode;
 use sha2::{Digest, Sha256};
@@ -13,8 +12,8 @@ use tokio::fs::{self, File};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::Semaphore;
 use url::Url;
-use weir_common::backoff::Backoff;
 use weir_common::config::JavaConfig;
+use weir_common::retry::Retry;
 
 use super::Progress;
 use super::lock_file::Artifact;
@@ -22,11 +21,7 @@ use crate::error::LibraryError;
 
 const MAVEN_CENTRAL: &str = "https://repo.maven.apache.org/maven2/";
 const PARALLEL_DOWNLOADS: usize = 6;
-const RETRIES: u32 = 4;
-const BACKOFF: Backoff = Backoff {
-    initial: Duration::from_millis(250),
-    ..Backoff::CALLS
-};
+const RETRY: Retry = Retry::new(Duration::from_millis(350), Duration::from_secs(3)).max_retries(4);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 const READ_TIMEOUT: Duration = Duration::from_secs(60);
 const CHUNK_BYTES: usize = 1 << 20;
@@ -118,10 +113,8 @@ impl<'a> Downloader<'a> {
         let url = url.map_err(|error| LibraryError::Repository(error.to_string()))?;
         let path = artifact.path(self.library);
         let attempt = || self.attempt(artifact, &url, &path);
-        let result = attempt
-            .retry(BACKOFF.delays(RETRIES))
-            .when(|failure| matches!(failure, Failure::Transient(_)))
-            .await;
+        let is_transient = |failure: &Failure| matches!(failure, Failure::Transient(_));
+        let result = RETRY.run(attempt, is_transient).await;
         let url = redacted(&url);
         result.map_err(|failure| match failure {
             Failure::Transient(reason) | Failure::Permanent(reason) => {

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use sha2::{Digest, Sha256};
 use tokio::process::Command;
+use walkdir::WalkDir;
 use zip::write::SimpleFileOptions;
 use zip::{CompressionMethod, ZipWriter};
 
@@ -187,17 +188,12 @@ impl Compiler<'_> {
 fn archive(root: &Path, jar: &Path) -> io::Result<()> {
     let mut zip = ZipWriter::new(File::create(jar)?);
     let options = SimpleFileOptions::default().compression_method(CompressionMethod::Stored);
-    let mut dirs = vec![String::new()];
-    while let Some(dir) = dirs.pop() {
-        for entry in fs::read_dir(root.join(&dir))? {
-            let entry = entry?;
-            let name = format!("{dir}{}", entry.file_name().to_string_lossy());
-            if entry.file_type()?.is_dir() {
-                dirs.push(format!("{name}/"));
-            } else {
-                zip.start_file(name, options)?;
-                zip.write_all(&fs::read(entry.path())?)?;
-            }
+    for entry in WalkDir::new(root) {
+        let entry = entry?;
+        if entry.file_type().is_file() {
+            let name = entry.path().strip_prefix(root).map_err(io::Error::other)?;
+            zip.start_file(name.to_string_lossy(), options)?;
+            zip.write_all(&fs::read(entry.path())?)?;
         }
     }
     zip.finish()?.sync_all()

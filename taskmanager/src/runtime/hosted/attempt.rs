@@ -10,12 +10,15 @@ use tonic::Status;
 use weir_common::ids::{CheckpointId, SubtaskId};
 use weir_dataflow::{Barrier, BarrierRole, Deferred, Error, Result};
 use weir_jvm::{Endpoint, Exported, Frame};
+use weir_proto::jvm::report::Kind;
+use weir_proto::jvm::to_attempt::Kind as ToAttempt;
+use weir_proto::jvm::to_subtask::Kind as ToSubtask;
+use weir_proto::jvm::{OpenAttempt, Report};
 
 use super::blobs::RestoredBlobs;
 use super::mailbox::Mailbox;
 use super::options::HostedOptions;
 use super::peers::Peers;
-use super::protocol::{FromAttempt, OpenAttempt, ToAttempt, ToSubtask};
 use super::reporter::Reporter;
 use super::requests::Requests;
 use super::runtime::Runtime;
@@ -73,13 +76,12 @@ impl HostedAttempt {
     }
 
     /// Hands the attempt to Java, unless it was cancelled in the meantime.
-    pub(super) fn open(&self, opened: Opened, message: OpenAttempt) -> Result<()> {
+    pub(super) fn open(&self, opened: Opened, message: &OpenAttempt) {
         let mut slot = self.opened.lock();
         if !self.reporter().is_cancelled() {
-            opened.runtime.open(message)?;
+            opened.runtime.open(message);
             *slot = Some(opened);
         }
-        Ok(())
     }
 
     fn subtasks(&self) -> Vec<Arc<HostedSubtask>> {
@@ -87,9 +89,9 @@ impl HostedAttempt {
         opened.iter().flat_map(|it| it.subtasks.clone()).collect()
     }
 
-    fn tell_coordinators(&self, message: &ToAttempt) {
+    fn tell_coordinators(&self, message: ToAttempt) {
         if self.parts.has_coordinators {
-            self.parts.mailbox.post(message);
+            self.parts.mailbox.tell_attempt(message, None);
         }
     }
 
@@ -101,7 +103,7 @@ impl HostedAttempt {
         }
         let id = barrier.checkpoint.0;
         if self.last_triggered.fetch_max(id, Ordering::AcqRel) < id {
-            self.tell_coordinators(&ToAttempt::Trigger(barrier.into()));
+            self.tell_coordinators(ToAttempt::Trigger(id));
             for subtask in self.subtasks() {
                 subtask.trigger(barrier);
             }
@@ -115,9 +117,7 @@ impl HostedAttempt {
         if self.is_finishing.load(Ordering::Acquire) {
             return Vec::new();
         }
-        self.tell_coordinators(&ToAttempt::Completed {
-            checkpoint: checkpoint.0,
-        });
+        self.tell_coordinators(ToAttempt::Completed(checkpoint.0));
         let subtasks = self.subtasks().into_iter();
         subtasks
             .map(|it| (it.id, it.completed(checkpoint)))
@@ -125,9 +125,7 @@ impl HostedAttempt {
     }
 
     pub fn aborted(&self, checkpoint: CheckpointId) {
-        self.tell_coordinators(&ToAttempt::Aborted {
-            checkpoint: checkpoint.0,
-        });
+        self.tell_coordinators(ToAttempt::Aborted(checkpoint.0));
         for subtask in self.subtasks() {
             subtask.aborted(checkpoint);
         }
@@ -147,15 +145,18 @@ impl HostedAttempt {
     pub(super) async fn finish(&self) -> Result<Vec<Vec<u8>>> {
         let (reporter, subtasks) = (self.reporter(), self.subtasks());
         if !self.is_finishing.swap(true, Ordering::AcqRel) {
-            subtasks.iter().for_each(|it| it.post(&ToSubtask::Finish));
+            subtasks
+                .iter()
+                .for_each(|it| it.post(ToSubtask::Finish(true)));
         }
         let closed = join_all(subtasks.iter().map(|subtask| subtask.closed()));
         let accumulators = reporter.wait("the operators to close", closed).await?;
         let others = self.peers().await_all_closed();
         reporter.wait("the other task managers", others).await?;
         if !self.is_closing.swap(true, Ordering::AcqRel) {
-            let close = ToAttempt::Close { finished: true };
-            self.parts.mailbox.post(&close);
+            self.parts
+                .mailbox
+                .tell_attempt(ToAttempt::Finish(true), None);
         }
         let closed = self.closed();
         reporter.wait("the coordinators to close", closed).await?;
@@ -190,10 +191,11 @@ impl HostedAttempt {
             return;
         }
         for subtask in &opened.subtasks {
-            subtask.post(&ToSubtask::Cancel);
+            subtask.post(ToSubtask::Cancel(true));
         }
-        let close = ToAttempt::Close { finished: false };
-        self.parts.mailbox.post(&close);
+        self.parts
+            .mailbox
+            .tell_attempt(ToAttempt::Cancel(true), None);
         let options = &self.parts.options;
         let message = tokio::select! {
             () = self.closed() => return,
@@ -223,23 +225,29 @@ impl Endpoint for HostedAttempt {
 
     fn call(&self, frame: Frame) -> Result<Frame> {
         let payload = frame.payloads.first().cloned().unwrap_or_default();
-        match frame.parse()? {
-            FromAttempt::Send { to } => self.peers().send(to, payload)?,
-            FromAttempt::Reply { id, error } => {
-                self.requests.answer(id, error.map_or(Ok(payload), Err));
+        match frame.parse::<Report>()?.kind {
+            Some(Kind::SendTo(jvm)) => self.peers().send(jvm, payload)?,
+            Some(Kind::Response(response)) => {
+                self.requests
+                    .answer(response.id, response.error.map_or(Ok(payload), Err));
             }
-            FromAttempt::RestoredState { operator, subtask } => {
-                return self.parts.restored.reply(&operator, subtask);
+            Some(Kind::RestoredState(part)) => {
+                return self.parts.restored.reply(&part.operator, part.subtask);
             }
-            FromAttempt::Decline { checkpoint, reason } => {
-                let checkpoint = CheckpointId(checkpoint);
-                self.reporter().decline(None, checkpoint, &reason);
+            Some(Kind::Decline(decline)) => {
+                let checkpoint = CheckpointId(decline.checkpoint);
+                self.reporter().decline(None, checkpoint, &decline.reason);
             }
-            FromAttempt::Failed(failure) => self.reporter().fail_with(None, &failure),
-            FromAttempt::Closed => {
+            Some(Kind::Failed(failure)) => self.reporter().fail_with(None, &failure),
+            Some(Kind::Closed(_)) => {
                 self.is_closed.send_replace(true);
             }
+            other => {
+                return Err(Error::Internal(format!(
+                    "an attempt cannot report {other:?}"
+                )));
+            }
         }
-        Ok(Frame::empty())
+        Ok(Frame::default())
     }
 }

@@ -1,20 +1,38 @@
 //! Stores and reads the blobs that hold all state of a hosted operator except its keyed entries.
 
+use std::fs::File;
+use std::io::Read;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use weir_dataflow::state::{CLOSED_LIST, FINISHED_LIST};
-use weir_dataflow::{Barrier, Result};
+use weir_dataflow::{Barrier, Error, Result};
 use weir_jvm::Frame;
-use weir_proto::v1;
+use weir_proto::{jvm, v1};
 use weir_snapshot::FileInfo;
 use weir_snapshot::rescale::parts;
 
-use super::protocol;
 use crate::runtime::backend::SnapshotTargets;
 use crate::runtime::deploy::open::Site;
 
 const FILE_NAME: &str = "hosted-state";
+
+/// Inserts the files that Java has left out of a blob. Blocks.
+pub fn splice(mut blob: Bytes, splices: &[jvm::Splice]) -> Result<Bytes> {
+    for jvm::Splice { offset, path } in splices.iter().rev() {
+        let Some((before, after)) = blob.split_at_checked(*offset as usize) else {
+            return Err(Error::Internal("invalid splice from the JVM".to_owned()));
+        };
+        let mut joined = before.to_vec();
+        File::open(path)
+            .and_then(|mut file| file.read_to_end(&mut joined))
+            .map_err(|error| Error::io(format!("cannot read {path}"), error))?;
+        joined.reserve_exact(after.len());
+        joined.extend_from_slice(after);
+        blob = Bytes::from(joined);
+    }
+    Ok(blob)
+}
 
 /// A small blob goes into the manifest. Blocks, as long as the checkpoint `is_wanted`.
 pub fn write(
@@ -44,7 +62,7 @@ fn inline(blob: &[u8]) -> v1::FileRef {
 }
 
 /// What the restored snapshot, if there is one, says about an operator.
-pub fn describe(manifest: Option<&v1::Manifest>, uid: &str) -> protocol::Operator {
+pub fn describe(manifest: Option<&v1::Manifest>, uid: &str) -> jvm::AttemptOperator {
     let parts = manifest.map_or_else(Vec::new, |manifest| parts(manifest, uid));
     let marked = |mark: &str| {
         let has_mark =
@@ -52,7 +70,7 @@ pub fn describe(manifest: Option<&v1::Manifest>, uid: &str) -> protocol::Operato
         let marked = parts.iter().filter(|part| has_mark(part));
         marked.map(|part| part.subtask).collect()
     };
-    protocol::Operator {
+    jvm::AttemptOperator {
         id: uid.to_owned(),
         restored_parallelism: parts.first().map_or(0, |part| part.parallelism),
         restored_finished: marked(FINISHED_LIST),
@@ -61,7 +79,6 @@ pub fn describe(manifest: Option<&v1::Manifest>, uid: &str) -> protocol::Operato
 }
 
 /// The blobs of the snapshot that an attempt starts from.
-#[derive(Clone)]
 pub struct RestoredBlobs(pub Arc<Site>);
 
 impl RestoredBlobs {
@@ -69,7 +86,7 @@ impl RestoredBlobs {
     pub fn reply(&self, operator: &str, subtask: u32) -> Result<Frame> {
         Ok(Frame {
             payloads: self.read(operator, subtask)?,
-            ..Frame::empty()
+            ..Frame::default()
         })
     }
 
@@ -121,6 +138,18 @@ mod tests {
             operators,
             ..Default::default()
         }
+    }
+
+    #[test]
+    fn files_are_inserted_at_their_offsets() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(file.path(), "--").unwrap();
+        let at = |offset| jvm::Splice {
+            offset,
+            path: file.path().display().to_string(),
+        };
+        assert_eq!(splice("abc".into(), &[at(1), at(3)]).unwrap(), "a--bc--");
+        assert!(splice("abc".into(), &[at(4)]).is_err());
     }
 
     #[test]

@@ -10,15 +10,13 @@ use weir_common::ids::SubtaskId;
 use weir_dataflow::schema::decode_schema;
 use weir_dataflow::{Error, Result};
 use weir_jvm::Exported;
-use weir_proto::v1;
+use weir_proto::{jvm, v1};
 
 use super::attempt::{HostedAttempt, Opened};
-use super::blobs::RestoredBlobs;
 use super::channels::{Barriers, ChannelContext, SubtaskChannels};
-use super::code::{self, Code};
+use super::code;
 use super::describe::Description;
 use super::execution::JvmExecution;
-use super::protocol;
 use super::runtime::{self, Runtime};
 use super::signals::Signals;
 use super::store::OperatorStore;
@@ -87,7 +85,7 @@ impl JvmBringUp {
         let (runtime, python, code, restored, connected) = tokio::try_join!(
             Runtime::get(&options.java, &job.flink_version),
             runtime::python(options, job),
-            Code::fetch(&self.resources, self.region(), site),
+            code::fetch(&self.resources, self.region(), site),
             try_join_all(self.signals.keys().map(|id| self.restore(*id))),
             async { connecting.await.map_err(|(_, error)| error) },
         )?;
@@ -117,7 +115,7 @@ impl JvmBringUp {
             let subtask = self.add_subtask(restored, inputs, outputs, &mut opened)?;
             description.subtasks.push(subtask);
         }
-        self.hosted.open(opened, description.into_message())?;
+        self.hosted.open(opened, &description.into_message());
         self.fail_if_dead(runtime);
         Ok(Connected { senders, receivers })
     }
@@ -157,13 +155,12 @@ impl JvmBringUp {
         mut inputs: Vec<InputChannel>,
         outputs: Vec<Vec<ChannelSender>>,
         opened: &mut Opened,
-    ) -> Result<protocol::Subtask> {
+    ) -> Result<jvm::AttemptSubtask> {
         inputs.sort_by_key(|channel| (channel.id.input, channel.id.source));
-        let describe = |channel: &InputChannel| protocol::InputChannel {
-            input: channel.id.input as u32,
-            source: channel.id.source,
-        };
-        let input_channels = inputs.iter().map(describe).collect();
+        let input_channels = inputs
+            .iter()
+            .map(|channel| channel.id.input as u32)
+            .collect();
         let output_channels = outputs.iter().map(|it| it.len() as u32).collect();
         let subtask = Arc::new(self.subtask(restored, inputs, outputs)?);
         let mut keep = |exported: Exported| {
@@ -178,12 +175,12 @@ impl JvmBringUp {
             }
         }
         let channels = Arc::clone(&subtask.channels);
-        let described = protocol::Subtask {
+        let described = jvm::AttemptSubtask {
             vertex: subtask.id.vertex.0,
             index: subtask.id.index,
-            endpoint: keep(Exported::endpoint(Arc::<HostedSubtask>::clone(&subtask))),
-            channels: keep(Exported::channels(channels)),
-            stores,
+            endpoint_handle: keep(Exported::endpoint(Arc::<HostedSubtask>::clone(&subtask))),
+            channels_handle: keep(Exported::channels(channels)),
+            store_handles: stores,
             inputs: input_channels,
             outputs: output_channels,
         };
@@ -222,7 +219,6 @@ impl JvmBringUp {
             signals: Arc::clone(signals),
             barriers: restored.barriers,
             reporter: Arc::clone(self.hosted.reporter()),
-            restored: RestoredBlobs(Arc::clone(&self.site)),
             meter: Arc::clone(&member.meter),
             clock: self.site.clock.clone(),
             totals: Default::default(),

@@ -14,10 +14,11 @@ use weir_common::clock::Clock;
 use weir_common::ids::CheckpointId;
 use weir_dataflow::{Barrier, Batch, Element, Error, Result};
 use weir_jvm::{Channels, Input};
+use weir_proto::jvm::SubtaskMetrics;
+use weir_proto::jvm::to_subtask::Kind as ToSubtask;
 
 use super::bridge::{FromJava, ToJava};
 use super::payload;
-use super::protocol::{Metrics, ToSubtask};
 use super::signals::Signals;
 use crate::network::gate::GateEvent;
 use crate::network::input::{ChannelInput, InputChannel};
@@ -159,7 +160,7 @@ impl SubtaskChannels {
     }
 
     /// To Java, a batch on a bridge is one record. Its rows are counted here instead.
-    pub fn without_bridged_records(&self, mut metrics: Metrics) -> Metrics {
+    pub fn without_bridged_records(&self, mut metrics: SubtaskMetrics) -> SubtaskMetrics {
         if self.inputs.lock().bridge.is_some() {
             metrics.records_in = 0;
         }
@@ -196,7 +197,7 @@ impl SubtaskChannels {
             outputs.is_blocked = false;
             self.context.signals.output.take();
             let mailbox = &self.context.signals.mailbox;
-            mailbox.post(&ToSubtask::OutputAvailable);
+            mailbox.tell_subtask(ToSubtask::OutputAvailable(true));
         }
         Ok(done)
     }

@@ -1,64 +1,52 @@
 //! Gathers what Java needs to build the operators of an attempt.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 
-use serde_json::{Value, json};
-use weir_common::config::Secret;
 use weir_common::private_files;
 use weir_connectors_api::Established;
 use weir_dataflow::{Error, Result};
+use weir_jvm::path_text;
+use weir_proto::jvm::{OpenAttempt, ResolvedJar};
 use weir_proto::v1;
 
-use super::protocol::LocalFile;
 use crate::runtime::deploy::open::Site;
 use crate::runtime::region::Region;
 use crate::runtime::resources::Resources;
 use crate::user_code::artifacts;
 use crate::user_code::java;
 
-/// The fields are those of [`super::protocol::OpenAttempt`].
-#[derive(Default)]
-pub struct Code {
-    pub plan: Option<PathBuf>,
-    pub jar_tables: Option<Secret>,
-    pub jars: Vec<PathBuf>,
-    pub files: Vec<LocalFile>,
-    pub temp_dir: PathBuf,
-}
-
-impl Code {
-    pub async fn fetch(resources: &Resources, region: &Region, site: &Arc<Site>) -> Result<Self> {
-        let cache = resources.artifact_dir(&site.job);
-        let mut code = Self::default();
-        if let Some(job) = &site.graph.hosted {
-            let fetch = |artifact| artifacts::fetch(artifact, &job.location, &cache, &site.s3);
-            let plan = job.plan.as_ref();
-            let plan =
-                plan.ok_or_else(|| Error::Config("the hosted job has no plan".to_owned()))?;
-            code.plan = Some(fetch(plan).await?);
-            for jar in &job.jars {
-                code.jars.push(fetch(jar).await?);
-            }
-            for file in &job.files {
-                code.files.push(LocalFile {
-                    name: file.name.clone(),
-                    sha256: file.sha256.clone(),
-                    path: fetch(file).await?,
-                });
-            }
-        } else if let Some(environment) = site.graph.java.as_deref() {
-            let config = &resources.options.hosted.java;
-            code.jars = java::class_path(environment, config, &cache, &site.s3).await?;
-            let site = Arc::clone(site);
-            code.jar_tables = Some(region.run_blocking(move || jar_tables(&site)).await?);
+/// Sets the paths and the jar tables of the message.
+pub async fn fetch(
+    resources: &Resources,
+    region: &Region,
+    site: &Arc<Site>,
+) -> Result<OpenAttempt> {
+    let cache = resources.artifact_dir(&site.job);
+    let mut code = OpenAttempt::default();
+    if let Some(job) = &site.graph.hosted {
+        let fetch = |artifact| artifacts::fetch(artifact, &job.location, &cache, &site.s3);
+        let plan = job.plan.as_ref();
+        let plan = plan.ok_or_else(|| Error::Config("the hosted job has no plan".to_owned()))?;
+        code.plan_path = Some(path_text(fetch(plan).await?));
+        for jar in &job.jars {
+            code.jar_paths.push(path_text(fetch(jar).await?));
         }
-        let temp_dir = site.folder.join("tmp");
-        let failed = |error| Error::io(format!("cannot create {}", temp_dir.display()), error);
-        private_files::create_directory(&temp_dir).map_err(failed)?;
-        code.temp_dir = std::path::absolute(&temp_dir).map_err(failed)?;
-        Ok(code)
+        for file in &job.files {
+            let path = path_text(fetch(file).await?);
+            code.file_paths.insert(file.sha256.clone(), path);
+        }
+    } else if let Some(environment) = site.graph.java.as_deref() {
+        let config = &resources.options.hosted.java;
+        let jars = java::class_path(environment, config, &cache, &site.s3).await?;
+        code.jar_paths = jars.iter().map(path_text).collect();
+        let site = Arc::clone(site);
+        code.jar_tables = region.run_blocking(move || jar_tables(&site)).await?;
     }
+    let temp_dir = site.folder.join("tmp");
+    let failed = |error| Error::io(format!("cannot create {}", temp_dir.display()), error);
+    private_files::create_directory(&temp_dir).map_err(failed)?;
+    code.temp_path = path_text(std::path::absolute(&temp_dir).map_err(failed)?);
+    Ok(code)
 }
 
 /// A mixed job has only a Flink version, and defaults otherwise.
@@ -76,7 +64,7 @@ pub fn settings(graph: &v1::JobGraph) -> Result<v1::HostedJob> {
 }
 
 /// Only one JVM translates the tables, but every process must know their secrets in order to redact them. Blocks.
-fn jar_tables(site: &Site) -> Result<Secret> {
+fn jar_tables(site: &Site) -> Result<Vec<ResolvedJar>> {
     // A secret that an earlier attempt has found is probably being replaced.
     let established = Established::default();
     if site.attempt.0 > 1 {
@@ -89,10 +77,13 @@ fn jar_tables(site: &Site) -> Result<Secret> {
                 "a table of a connector jar is not described".to_owned(),
             ));
         };
-        let table = java::table_json(table, &site.job_access)
+        let table = java::resolve_table(table, &site.job_access)
             .map_err(|error| established.classify("secrets", error))?;
-        let description = java::to_json(description, "JarTableDescription")?;
-        jars.push(json!({"table": table, "description": description, "uid": jar.uid}));
+        jars.push(ResolvedJar {
+            table: Some(table),
+            description: Some(description.clone()),
+            uid: jar.uid.clone(),
+        });
     }
-    Ok(Secret(Value::Array(jars).to_string()))
+    Ok(jars)
 }

@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use parking_lot::{Condvar, Mutex};
-use serde::Serialize;
 use weir_jvm::Frame;
+use weir_proto::jvm::{ToAttempt, ToSubtask, to_attempt, to_subtask};
 
 #[derive(Default)]
 pub struct Mailbox {
@@ -29,19 +29,18 @@ pub enum Mail {
 }
 
 impl Mailbox {
-    pub fn post(&self, message: &impl Serialize) {
-        self.post_with(message, Vec::new());
+    pub fn tell_subtask(&self, kind: to_subtask::Kind) {
+        self.post(Frame::new(&ToSubtask { kind: Some(kind) }));
     }
 
-    /// For messages that always have a JSON form, which excludes those with paths.
-    pub fn post_with(&self, message: &impl Serialize, payloads: Vec<Bytes>) {
-        match Frame::new(message, payloads) {
-            Ok(frame) => self.post_frame(frame),
-            Err(error) => tracing::error!(%error, "dropping a message to the JVM"),
-        }
+    pub fn tell_attempt(&self, kind: to_attempt::Kind, payload: Option<Bytes>) {
+        self.post(Frame {
+            payloads: Vec::from_iter(payload),
+            ..Frame::new(&ToAttempt { kind: Some(kind) })
+        });
     }
 
-    pub fn post_frame(&self, frame: Frame) {
+    pub fn post(&self, frame: Frame) {
         let mut queue = self.queue.lock();
         if !queue.closed {
             queue.bytes += size_of_frame(&frame);
@@ -97,26 +96,31 @@ impl Mailbox {
 }
 
 fn size_of_frame(frame: &Frame) -> usize {
-    frame.header.len() + frame.payloads.iter().map(Bytes::len).sum::<usize>()
+    frame.message.len() + frame.payloads.iter().map(Bytes::len).sum::<usize>()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    fn frame(message: u8, payloads: Vec<Bytes>) -> Frame {
+        let message = vec![message];
+        Frame { message, payloads }
+    }
+
     #[test]
     fn messages_keep_their_order_and_nudges_merge() {
         let mailbox = Mailbox::default();
         mailbox.nudge();
-        mailbox.post(&1);
+        mailbox.post(frame(1, vec![]));
         mailbox.nudge();
-        mailbox.post_with(&2, vec![Bytes::from_static(b"abc")]);
+        mailbox.post(frame(2, vec![Bytes::from_static(b"abc")]));
         assert_eq!(mailbox.queued_bytes(), 5);
-        assert_eq!(mailbox.take_frame().unwrap().header, b"1");
-        assert_eq!(mailbox.take_frame().unwrap().header, b"2");
+        assert_eq!(mailbox.take_frame().unwrap().message, [1]);
+        assert_eq!(mailbox.take_frame().unwrap().message, [2]);
         assert_eq!(mailbox.take(), Some(Mail::Nudge));
-        mailbox.post(&3);
-        assert_eq!(mailbox.take_frame().unwrap().header, b"3");
+        mailbox.post(frame(3, vec![]));
+        assert_eq!(mailbox.take_frame().unwrap().message, [3]);
         assert_eq!(mailbox.queued_bytes(), 0);
     }
 
@@ -128,7 +132,7 @@ mod tests {
             mailbox.close();
             assert_eq!(reader.join().unwrap(), None);
         });
-        mailbox.post(&1);
+        mailbox.post(frame(1, vec![]));
         assert_eq!(mailbox.take(), None);
     }
 }

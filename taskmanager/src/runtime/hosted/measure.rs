@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use super::protocol::Metrics;
+use weir_proto::jvm::SubtaskMetrics;
+
 use crate::runtime::meter::{Meter, SourceReport, Wait};
 
 /// Longer than the pause between two fetches of a source that is behind.
@@ -22,7 +23,7 @@ pub struct Totals {
 }
 
 impl Totals {
-    pub fn record(&mut self, metrics: &Metrics, meter: &Meter, now_ms: i64) {
+    pub fn record(&mut self, metrics: &SubtaskMetrics, meter: &Meter, now_ms: i64) {
         let behind_ms = self.current_behind_ms(metrics);
         meter.count_in(growth(&mut self.records_in, metrics.records_in), 0);
         meter.count_out(growth(&mut self.records_out, metrics.records_out), 0);
@@ -36,7 +37,7 @@ impl Totals {
         meter.set_source(SourceReport {
             pending_records: metrics.pending_records,
             behind_ms,
-            splits: metrics.splits,
+            splits: metrics.splits.map(|splits| splits as usize),
             watermark_hold: None,
             contact: None,
             retained_log_bytes: metrics.retained_log_bytes.clone(),
@@ -45,7 +46,7 @@ impl Totals {
 
     /// Some connectors update their gauge only when they receive records, so a shard that has run
     /// dry keeps its last value.
-    fn current_behind_ms(&mut self, metrics: &Metrics) -> Option<u64> {
+    fn current_behind_ms(&mut self, metrics: &SubtaskMetrics) -> Option<u64> {
         // A SourceFunction's work is reported as idle time.
         let may_be_busy = metrics.busy_ms == 0 && metrics.records_in > self.records_in;
         if may_be_busy || metrics.behind_ms != self.behind_ms {
@@ -83,12 +84,12 @@ mod tests {
     fn a_lag_gauge_that_stands_still_while_the_source_is_idle_is_ignored() {
         let (meter, mut totals) = (meter(), Totals::default());
         let mut report = |behind_ms, backpressured_ms, idle_ms| {
-            let metrics = Metrics {
+            let metrics = SubtaskMetrics {
                 records_in: 10,
                 behind_ms: Some(behind_ms),
                 backpressured_ms,
                 idle_ms,
-                ..Metrics::default()
+                ..SubtaskMetrics::default()
             };
             totals.record(&metrics, &meter, 0);
             meter.activity().behind_ms
@@ -104,11 +105,11 @@ mod tests {
         let meter = meter();
         let mut totals = Totals::default();
         for (records_in, busy_ms) in [(5, 100), (9, 80), (9, 120)] {
-            let metrics = Metrics {
+            let metrics = SubtaskMetrics {
                 records_in,
                 busy_ms,
                 pending_records: Some(3),
-                ..Metrics::default()
+                ..SubtaskMetrics::default()
             };
             totals.record(&metrics, &meter, 0);
         }

@@ -1,7 +1,7 @@
 //! Runs the subtasks of hosted vertices, whose operators are Flink's and live in this process's JVM.
 //!
 //! A hosted subtask does not use its slot's thread. Its Java thread calls the input gate, the
-//! outputs and the keyed state directly, and everything else is a message (see [`protocol`]).
+//! outputs and the keyed state directly, and everything else is a message (`proto/weir/jvm/runtime.proto`).
 //! Wiring, the exchange, snapshot uploads and reports are shared with native jobs. The attempt of a
 //! mixed job also has native subtasks, which run in their slots as usual (see [`bridge`]).
 
@@ -19,7 +19,6 @@ mod measure;
 mod options;
 mod payload;
 mod peers;
-mod protocol;
 mod reporter;
 mod requests;
 mod runtime;

@@ -12,10 +12,10 @@ use tokio::sync::{oneshot, watch};
 use tonic::Status;
 use weir_common::limits::CONTROL_MESSAGE_BYTES;
 use weir_dataflow::{Error, Result};
+use weir_proto::jvm::to_attempt::Kind as ToAttempt;
 use weir_proto::v1;
 
 use super::mailbox::Mailbox;
-use super::protocol::ToAttempt;
 use link::{Link, Outgoing};
 
 /// The first byte of a message on the wire. The rest is Java's.
@@ -86,8 +86,8 @@ impl Peers {
                 message: "operator events are sent faster than they are handled".to_owned(),
             });
         }
-        let header = ToAttempt::Message { from: self.own };
-        self.mailbox.post_with(&header, vec![message]);
+        self.mailbox
+            .tell_attempt(ToAttempt::MessageFrom(self.own), Some(message));
         Ok(())
     }
 
@@ -124,8 +124,8 @@ impl Peers {
     fn dispatch(&self, from: u32, message: Bytes) -> std::result::Result<(), Status> {
         match message.first() {
             Some(&FOR_JAVA) => {
-                let header = ToAttempt::Message { from };
-                self.mailbox.post_with(&header, vec![message.slice(1..)]);
+                self.mailbox
+                    .tell_attempt(ToAttempt::MessageFrom(from), Some(message.slice(1..)));
             }
             Some(&SUBTASKS_CLOSED) => self.closed.send_modify(|closed| {
                 closed.insert(from);

@@ -8,8 +8,8 @@ use weir_common::ids::{CheckpointId, SubtaskId};
 use weir_common::row_values::{self, conceal};
 use weir_common::secrets::redact;
 use weir_dataflow::{Error, Result};
+use weir_proto::jvm::Failure;
 
-use super::protocol::Failure;
 use crate::runtime::region::Region;
 use crate::runtime::subtask::{EventKind, SubtaskEvent};
 
@@ -53,23 +53,16 @@ impl Reporter {
     }
 
     pub fn fail(&self, subtask: Option<SubtaskId>, error: &Error) {
-        self.report(subtask, None, error.concealed(), error.is_fatal());
+        self.report(subtask, error.concealed(), error.is_fatal());
     }
 
     /// For an exception of Java.
     pub fn fail_with(&self, subtask: Option<SubtaskId>, failure: &Failure) {
-        let operator = failure.operator.as_deref();
-        self.report(subtask, operator, concealed(&failure.error), failure.fatal);
+        self.report(subtask, concealed(&failure.error), failure.fatal);
     }
 
     /// Only the first failure is reported: later ones are usually its consequences.
-    fn report(
-        &self,
-        subtask: Option<SubtaskId>,
-        operator: Option<&str>,
-        text: String,
-        fatal: bool,
-    ) {
+    fn report(&self, subtask: Option<SubtaskId>, text: String, fatal: bool) {
         let Some(subtask) = self.or_first(subtask).filter(|_| !self.is_cancelled()) else {
             return;
         };
@@ -79,7 +72,7 @@ impl Reporter {
                 return false;
             }
             self.region
-                .report_failure(subtask, operator, text.clone(), fatal);
+                .report_failure(subtask, None, text.clone(), fatal);
             *first = Some(text);
             true
         });

@@ -8,9 +8,9 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tonic::Status;
+use weir_proto::jvm::to_attempt::Kind as ToAttempt;
 
 use super::mailbox::Mailbox;
-use super::protocol::ToAttempt;
 
 const MAX_PENDING: usize = 256;
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -27,7 +27,7 @@ pub struct Requests {
 impl Requests {
     pub async fn ask(&self, mailbox: &Mailbox, request: Bytes) -> Result<Bytes, Status> {
         let (id, reply) = self.register()?;
-        mailbox.post_with(&ToAttempt::Request { id }, vec![request]);
+        mailbox.tell_attempt(ToAttempt::Request(id), Some(request));
         match tokio::time::timeout(TIMEOUT, reply).await {
             Ok(Ok(reply)) => reply.map_err(Status::internal),
             Ok(Err(_)) => Err(Status::unavailable("the job's attempt has ended")),

@@ -8,11 +8,14 @@ use weir_common::config::JavaConfig;
 use weir_dataflow::{Error, Result};
 use weir_flink::{Line, LogProgress};
 use weir_jvm::{Endpoint, Frame, Jvm};
+use weir_proto::jvm::OpenAttempt;
 use weir_proto::v1;
 
 use super::mailbox::Mailbox;
 use super::options::HostedOptions;
-use super::protocol::{OpenAttempt, RUNTIME_CLASS, ToRuntime};
+
+/// Its `run(long)` reads the process endpoint.
+const RUNTIME_CLASS: &str = "weir.host.runtime.HostedRuntime";
 
 static RUNTIME: OnceCell<Arc<Runtime>> = OnceCell::const_new();
 
@@ -67,10 +70,8 @@ impl Runtime {
         Ok(runtime)
     }
 
-    pub fn open(&self, attempt: OpenAttempt) -> Result<()> {
-        let frame = Frame::new(&ToRuntime::Open(Box::new(attempt)), Vec::new())?;
-        self.mailbox.post_frame(frame);
-        Ok(())
+    pub fn open(&self, attempt: &OpenAttempt) {
+        self.mailbox.post(Frame::new(attempt));
     }
 
     /// Completes only if the runtime dies.
@@ -118,10 +119,5 @@ fn internal(error: tokio::task::JoinError) -> Error {
 impl Endpoint for Runtime {
     fn next(&self) -> Option<Frame> {
         self.mailbox.take_frame()
-    }
-
-    fn call(&self, _: Frame) -> Result<Frame> {
-        let message = "the process endpoint takes no messages";
-        Err(Error::Internal(message.to_owned()))
     }
 }

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use weir_dataflow::SlotWaker;
+use weir_proto::jvm::to_subtask::Kind as ToSubtask;
 
 use super::mailbox::Mailbox;
-use super::protocol::ToSubtask;
 use crate::network::channel::Waiting;
 
 #[derive(Default)]
@@ -27,7 +27,7 @@ impl Signals {
     /// Channels do not say whether input has arrived or room is free, so both are possible.
     pub fn wake(&self) {
         if self.input.take() {
-            self.mailbox.post(&ToSubtask::InputAvailable);
+            self.mailbox.tell_subtask(ToSubtask::InputAvailable(true));
         }
         if self.output.take() {
             self.mailbox.nudge();

@@ -10,17 +10,19 @@ use tokio::sync::watch;
 use weir_common::clock::Clock;
 use weir_common::ids::{CheckpointId, SubtaskId};
 use weir_dataflow::state::{CLOSED_LIST, FINISHED_LIST};
-use weir_dataflow::{Barrier, Deferred, Error, OperatorInfo, Result, SnapshotPart};
+use weir_dataflow::{Barrier, Deferred, Error, OperatorInfo, Result, SnapshotPart, SnapshotTarget};
 use weir_jvm::{Endpoint, Frame};
+use weir_proto::jvm::report::Kind;
+use weir_proto::jvm::to_subtask::Kind as ToSubtask;
+use weir_proto::jvm::{self, Acknowledge, Report, SubtaskMetrics};
 use weir_proto::v1;
 use weir_proto::v1::SubtaskState;
 use weir_proto::v1::operator_state::Redistribution;
 
-use super::blobs::{self, RestoredBlobs};
+use super::blobs;
 use super::channels::{Barriers, SubtaskChannels};
 use super::mailbox::Mail;
 use super::measure::Totals;
-use super::protocol::{Checkpoint, FromSubtask, Metrics, ToSubtask};
 use super::reporter::Reporter;
 use super::signals::Signals;
 use super::store::OperatorStore;
@@ -42,7 +44,6 @@ pub struct HostedSubtask {
     pub signals: Arc<Signals>,
     pub barriers: Arc<Barriers>,
     pub reporter: Arc<Reporter>,
-    pub restored: RestoredBlobs,
     pub meter: Arc<Meter>,
     pub clock: Clock,
     pub totals: Mutex<Totals>,
@@ -59,8 +60,8 @@ pub struct Progress {
 }
 
 impl HostedSubtask {
-    pub fn post(&self, message: &ToSubtask) {
-        self.signals.mailbox.post(message);
+    pub fn post(&self, message: ToSubtask) {
+        self.signals.mailbox.tell_subtask(message);
     }
 
     pub fn stores(&self) -> impl Iterator<Item = &Arc<OperatorStore>> {
@@ -69,7 +70,7 @@ impl HostedSubtask {
 
     pub fn trigger(&self, barrier: &Barrier) {
         if self.is_source && self.barriers.record(barrier.clone(), 0) {
-            self.post(&ToSubtask::Trigger(barrier.into()));
+            self.post(ToSubtask::Trigger(describe(barrier)));
         }
     }
 
@@ -77,9 +78,7 @@ impl HostedSubtask {
     pub fn completed(self: &Arc<Self>, checkpoint: CheckpointId) -> Deferred<()> {
         let mut progress = self.progress.subscribe();
         if progress.borrow().committed < checkpoint.0 {
-            self.post(&ToSubtask::Completed {
-                checkpoint: checkpoint.0,
-            });
+            self.post(ToSubtask::Completed(checkpoint.0));
         }
         let (own, runtime) = (Arc::clone(self), tokio::runtime::Handle::current());
         Box::new(move || {
@@ -92,9 +91,7 @@ impl HostedSubtask {
     }
 
     pub fn aborted(self: &Arc<Self>, checkpoint: CheckpointId) {
-        self.post(&ToSubtask::Aborted {
-            checkpoint: checkpoint.0,
-        });
+        self.post(ToSubtask::Aborted(checkpoint.0));
         self.channels.abort(checkpoint);
         let own = Arc::clone(self);
         let abort = move || own.stores().for_each(|store| store.aborted(checkpoint));
@@ -127,13 +124,21 @@ impl HostedSubtask {
         }
     }
 
-    fn acknowledge(&self, snapshot: Snapshot) -> Result<()> {
-        let checkpoint = snapshot.checkpoint;
+    fn acknowledge(&self, snapshot: &Acknowledge, payloads: Vec<Bytes>) -> Result<()> {
+        if snapshot.blobs.len() != payloads.len() {
+            let message = "an acknowledgement needs one payload for each blob";
+            return Err(Error::Internal(message.to_owned()));
+        }
+        let mut blobs = HashMap::new();
+        for (blob, payload) in snapshot.blobs.iter().zip(payloads) {
+            blobs.insert(&*blob.operator, blobs::splice(payload, &blob.splices)?);
+        }
+        let checkpoint = CheckpointId(snapshot.checkpoint);
         let seen = self.barriers.get(checkpoint)?;
         let sync_ms = snapshot.sync_ms;
         let sync = Duration::from_millis(sync_ms);
         self.meter.record_cut(checkpoint, sync);
-        match self.cut_operators(snapshot, &seen.barrier) {
+        match self.cut_operators(snapshot, blobs, &seen.barrier) {
             Ok(operators) => {
                 let cut = Cut {
                     barrier: seen.barrier,
@@ -153,7 +158,12 @@ impl HostedSubtask {
     }
 
     /// Fails if state would be missing from the snapshot.
-    fn cut_operators(&self, mut snapshot: Snapshot, barrier: &Barrier) -> Result<Vec<OperatorCut>> {
+    fn cut_operators(
+        &self,
+        snapshot: &Acknowledge,
+        mut blobs: HashMap<&str, Bytes>,
+        barrier: &Barrier,
+    ) -> Result<Vec<OperatorCut>> {
         let mut cuts = Vec::new();
         for HostedOperator { info, store } in &self.operators {
             let store = store.as_deref();
@@ -172,7 +182,7 @@ impl HostedSubtask {
                     states.put(CLOSED_LIST, Redistribution::Union, Vec::new());
                 }
             }
-            let blob = snapshot.blobs.remove(&*info.uid);
+            let blob = blobs.remove(&*info.uid);
             let blob = blob.filter(|blob| !blob.is_empty());
             cuts.push(OperatorCut {
                 info: info.clone(),
@@ -182,7 +192,7 @@ impl HostedSubtask {
                 hosted: blob.map(|blob| self.upload_later(blob, barrier.clone())),
             });
         }
-        match snapshot.blobs.iter().find(|(_, blob)| !blob.is_empty()) {
+        match blobs.iter().find(|(_, blob)| !blob.is_empty()) {
             Some((unknown, _)) => Err(Error::Internal(format!(
                 "operator {unknown} has state but is not in the job graph"
             ))),
@@ -198,7 +208,7 @@ impl HostedSubtask {
         })
     }
 
-    fn measure(&self, metrics: &Metrics) {
+    fn measure(&self, metrics: &SubtaskMetrics) {
         let now_ms = self.clock.now_ms();
         self.totals.lock().record(metrics, &self.meter, now_ms);
         let state_bytes = self.stores().map(|store| store.size_bytes()).sum();
@@ -206,13 +216,14 @@ impl HostedSubtask {
     }
 }
 
-/// The content of [`FromSubtask::Acknowledge`].
-struct Snapshot {
-    checkpoint: CheckpointId,
-    blobs: HashMap<String, Bytes>,
-    sync_ms: u64,
-    finished: bool,
-    closed: bool,
+fn describe(barrier: &Barrier) -> jvm::Barrier {
+    jvm::Barrier {
+        checkpoint: barrier.checkpoint.0,
+        timestamp_ms: barrier.timestamp_ms,
+        savepoint: matches!(barrier.target, SnapshotTarget::Savepoint(_)),
+        stop: barrier.stop_sources,
+        drain: barrier.drain,
+    }
 }
 
 impl Endpoint for HostedSubtask {
@@ -230,51 +241,36 @@ impl Endpoint for HostedSubtask {
     }
 
     fn call(&self, frame: Frame) -> Result<Frame> {
-        match frame.parse()? {
-            FromSubtask::Running => self.running(),
-            FromSubtask::EndOfData => self.end_of_data(),
-            FromSubtask::DescribeCheckpoint { checkpoint } => {
+        match frame.parse::<Report>()?.kind {
+            Some(Kind::Running(_)) => self.running(),
+            Some(Kind::EndOfData(_)) => self.end_of_data(),
+            Some(Kind::DescribeCheckpoint(checkpoint)) => {
                 let seen = self.barriers.get(CheckpointId(checkpoint))?;
-                return Frame::new(&Checkpoint::from(&seen.barrier), Vec::new());
+                return Ok(Frame::new(&describe(&seen.barrier)));
             }
-            FromSubtask::RestoredState { operator, subtask } => {
-                return self.restored.reply(&operator, subtask);
+            Some(Kind::Acknowledge(snapshot)) => self.acknowledge(&snapshot, frame.payloads)?,
+            Some(Kind::Decline(decline)) => {
+                let checkpoint = CheckpointId(decline.checkpoint);
+                self.reporter
+                    .decline(Some(self.id), checkpoint, &decline.reason);
             }
-            FromSubtask::Acknowledge {
-                checkpoint,
-                operators,
-                sync_ms,
-                finished,
-                closed,
-            } => {
-                if operators.len() != frame.payloads.len() {
-                    let message = "an acknowledgement needs one blob for each operator";
-                    return Err(Error::Internal(message.to_owned()));
-                }
-                self.acknowledge(Snapshot {
-                    checkpoint: CheckpointId(checkpoint),
-                    blobs: operators.into_iter().zip(frame.payloads).collect(),
-                    sync_ms,
-                    finished,
-                    closed,
-                })?;
-            }
-            FromSubtask::Decline { checkpoint, reason } => {
-                let checkpoint = CheckpointId(checkpoint);
-                self.reporter.decline(Some(self.id), checkpoint, &reason);
-            }
-            FromSubtask::Committed { checkpoint } => self.progress.send_modify(|progress| {
+            Some(Kind::Committed(checkpoint)) => self.progress.send_modify(|progress| {
                 progress.committed = progress.committed.max(checkpoint);
             }),
-            FromSubtask::Metrics(metrics) => {
+            Some(Kind::Metrics(metrics)) => {
                 self.measure(&self.channels.without_bridged_records(metrics));
             }
-            FromSubtask::Failed(failure) => self.reporter.fail_with(Some(self.id), &failure),
-            FromSubtask::Closed => self.progress.send_modify(|progress| {
+            Some(Kind::Failed(failure)) => self.reporter.fail_with(Some(self.id), &failure),
+            Some(Kind::Closed(_)) => self.progress.send_modify(|progress| {
                 progress.is_closed = true;
                 progress.accumulators = frame.payloads.into_iter().next();
             }),
+            other => {
+                return Err(Error::Internal(format!(
+                    "a subtask cannot report {other:?}"
+                )));
+            }
         }
-        Ok(Frame::empty())
+        Ok(Frame::default())
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use weir_jvm::{Endpoint, Frame, Jvm};
-use weir_proto::v1;
+use weir_proto::{jvm, v1};
 
 const THREAD_DUMP: &str = "weir.host.observe.ThreadDump";
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -48,14 +48,8 @@ struct Dump {
 }
 
 impl Endpoint for Dump {
-    fn next(&self) -> Option<Frame> {
-        None
-    }
-
     fn call(&self, frame: Frame) -> weir_dataflow::Result<Frame> {
-        for payload in &frame.payloads {
-            self.text.lock().push_str(&String::from_utf8_lossy(payload));
-        }
-        Ok(Frame::empty())
+        *self.text.lock() = frame.parse::<jvm::Stacks>()?.text;
+        Ok(Frame::default())
     }
 }

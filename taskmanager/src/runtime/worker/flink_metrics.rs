@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use metrics::{Gauge, Key, Label, Level, Metadata};
 use parking_lot::Mutex;
-use serde::Deserialize;
 use weir_dataflow::Result;
 use weir_jvm::{Endpoint, Frame, Jvm};
+use weir_proto::jvm::{CollectMetrics, MetricSample, MetricSamples};
 
 const OBSERVER: &str = "weir.host.observe.WorkerObserver";
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -68,22 +68,6 @@ pub fn start(job: String, limit: usize) -> std::io::Result<()> {
     thread.spawn(observe).map(drop)
 }
 
-#[derive(Deserialize)]
-struct Samples {
-    samples: Vec<Sample>,
-    #[serde(default)]
-    truncated: bool,
-}
-
-#[derive(Deserialize)]
-struct Sample {
-    name: String,
-    /// With angle brackets around the names, as in `<subtask_index>`.
-    variables: BTreeMap<String, String>,
-    quantile: Option<String>,
-    value: f64,
-}
-
 struct Recorder {
     job: String,
     limit: usize,
@@ -95,13 +79,13 @@ struct Recorder {
 impl Endpoint for Recorder {
     fn next(&self) -> Option<Frame> {
         std::thread::sleep(INTERVAL);
-        let request = serde_json::json!({"type": "collect", "limit": self.limit});
-        Frame::new(&request, Vec::new()).ok()
+        let limit = self.limit.min(i32::MAX as usize) as u32;
+        Some(Frame::new(&CollectMetrics { limit }))
     }
 
     /// Everything is a gauge, as in Flink, whose counters can also decrease.
     fn call(&self, frame: Frame) -> Result<Frame> {
-        let report: Samples = frame.parse()?;
+        let report: MetricSamples = frame.parse()?;
         if report.truncated {
             self.warning.call_once(|| {
                 tracing::warn!(
@@ -112,7 +96,7 @@ impl Endpoint for Recorder {
             });
         }
         let metadata = Metadata::new(module_path!(), Level::INFO, None);
-        let record = |sample: Sample| {
+        let record = |sample: MetricSample| {
             let key = key_of(&self.job, &sample);
             let gauge = metrics::with_recorder(|it| it.register_gauge(&key, &metadata));
             gauge.set(sample.value);
@@ -120,11 +104,11 @@ impl Endpoint for Recorder {
         };
         let samples = report.samples.into_iter().take(self.limit);
         *self.series.lock() = samples.map(record).collect();
-        Ok(Frame::empty())
+        Ok(Frame::default())
     }
 }
 
-fn key_of(job: &str, sample: &Sample) -> Key {
+fn key_of(job: &str, sample: &MetricSample) -> Key {
     let variables = sample.variables.iter().filter_map(|(name, value)| {
         let value: String = value.chars().take(VALUE_CHARS).collect();
         Some((label_name(name)?, value))
@@ -177,7 +161,7 @@ mod tests {
             ("<2nd key>", "a \"b\""),
             ("<__name__>", "x"),
         ];
-        let sample = Sample {
+        let sample = MetricSample {
             name: "operator_kinesisanalytics_late-rows{é}\n".to_owned(),
             variables: variables.map(|(k, v)| (k.to_owned(), v.to_owned())).into(),
             quantile: None,

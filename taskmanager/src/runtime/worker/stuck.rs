@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::getpid;
-use weir_jvm::{Endpoint, Frame, Jvm};
+use weir_jvm::{Endpoint, Jvm};
 
 use crate::Stuck;
 
@@ -37,12 +37,4 @@ fn log_stacks() {
 
 struct Closed;
 
-impl Endpoint for Closed {
-    fn next(&self) -> Option<Frame> {
-        None
-    }
-
-    fn call(&self, _: Frame) -> weir_dataflow::Result<Frame> {
-        Ok(Frame::empty())
-    }
-}
+impl Endpoint for Closed {}

@@ -1,6 +1,6 @@
 //! Opens the operators that call functions, with a worker of the functions' language.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -142,27 +142,13 @@ fn start_worker(
     context: &OpenContext,
 ) -> Result<Box<dyn Worker>> {
     let is_java = |call: &BoundCall| matches!(call.function.code, Some(Code::Java(_)));
-    let program = if calls.iter().all(is_java) {
-        java::program(host, context)?
+    let (setup, program) = if calls.iter().all(is_java) {
+        let program = java::program(host, context)?;
+        (java::setup(&program.paths, calls, context), program)
     } else {
-        python::program(host, calls, context)?
+        let program = python::program(host, calls, context)?;
+        (python_setup(&program.paths, calls, context), program)
     };
-    let paths: Vec<_> = program
-        .paths
-        .iter()
-        .map(|path| path.to_string_lossy())
-        .collect();
-    let described = calls
-        .iter()
-        .map(describe_call)
-        .collect::<Result<Vec<_>>>()?;
-    let setup = json!({
-        "protocol": protocol::VERSION,
-        "paths": paths,
-        "dead_letters": context.info.row_problems.diverts_errors(),
-        "calls": described,
-        "context": describe_context(context),
-    });
     let names = calls.iter().map(|call| call.function.name.as_str());
     let timeout = program
         .language
@@ -180,7 +166,7 @@ fn start_worker(
                     .grant(attempt.job.as_str(), need, attempt.slots),
             )
         }),
-        setup: setup.to_string().into_bytes(),
+        setup,
         functions: names.collect::<Vec<_>>().join(", "),
         timeout: Some(timeout).filter(|timeout| !timeout.is_zero()),
     };
@@ -194,7 +180,18 @@ fn start_worker(
     Ok(Box::new(worker))
 }
 
-fn describe_call(call: &BoundCall) -> Result<Value> {
+fn python_setup(paths: &[PathBuf], calls: &[BoundCall], context: &OpenContext) -> Vec<u8> {
+    let setup = json!({
+        "protocol": protocol::VERSION,
+        "paths": Vec::from_iter(paths.iter().map(|path| path.to_string_lossy())),
+        "dead_letters": context.info.row_problems.diverts_errors(),
+        "calls": Vec::from_iter(calls.iter().map(describe_call)),
+        "context": describe_context(context),
+    });
+    setup.to_string().into_bytes()
+}
+
+fn describe_call(call: &BoundCall) -> Value {
     let import_path = match &call.function.code {
         Some(Code::ImportPath(path)) => Some(path),
         _ => None,
@@ -202,7 +199,7 @@ fn describe_call(call: &BoundCall) -> Result<Value> {
     let arguments = call.arguments.iter();
     let arguments = arguments.map(|(column, field)| json!([column, field.to_string()]));
     let kind = call.function.kind().as_str_name();
-    let mut described = json!({
+    json!({
         "name": call.function.name,
         "kind": kind.trim_start_matches("KIND_").to_lowercase(),
         "import_path": import_path,
@@ -210,11 +207,7 @@ fn describe_call(call: &BoundCall) -> Result<Value> {
         "condition": call.condition,
         "accumulator": call.accumulator,
         "result_type": call.result.to_string(),
-    });
-    if let Some(Code::Java(code)) = &call.function.code {
-        described["java"] = java::to_json(code, "JavaCall")?;
-    }
-    Ok(described)
+    })
 }
 
 fn describe_context(context: &OpenContext) -> Value {

@@ -11,10 +11,10 @@ use arrow::ipc::reader::StreamReader;
 use arrow::ipc::writer::StreamWriter;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
-/// Raise it with any incompatible change.
+/// Raise it with any incompatible change for Python. The Java host is part of the binary.
 pub const VERSION: u32 = 1;
 
-/// To the worker: JSON that describes the calls.
+/// To the worker: the calls, as JSON for Python and as a `weir.jvm.FunctionSetup` for Java.
 pub const SETUP: u8 = b'S';
 /// To the worker: the code of the next call that has no import path.
 pub const PICKLE: u8 = b'P';

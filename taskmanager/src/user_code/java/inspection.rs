@@ -6,7 +6,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use serde_json::{Value, json};
+use prost::Message;
 use tempfile::{NamedTempFile, TempDir};
 use tokio::io::BufStream;
 use tokio::net::UnixStream;
@@ -16,12 +16,14 @@ use weir_common::limits::CONTROL_MESSAGE_BYTES;
 use weir_connectors_api::JobAccess;
 use weir_dataflow::{Error, Result};
 use weir_flink::{Line, Progress};
+use weir_jvm::path_text;
+use weir_proto::jvm::{Databases, Question, question};
 use weir_proto::v1::{self, java_answer, java_question::Subject};
 
 use super::blocking;
 use super::jars::{self, ClassPath};
-use super::json::{invalid_answer, parse_answer, table_json, to_json};
 use super::launcher::{JavaOptions, JvmSpec, not_started};
+use super::secrets::{redact_result, resolve_table};
 use crate::memory::account::Grant;
 use crate::user_code::Process;
 use crate::user_code::function::{Language, Output, protocol};
@@ -44,36 +46,26 @@ pub struct Request<'a> {
 }
 
 impl Request<'_> {
-    async fn message(&self) -> Result<(Line, Value)> {
+    async fn message(&self) -> Result<(Line, Question)> {
         let empty = v1::JavaEnvironment::default();
         let environment = self.question.environment.as_ref().unwrap_or(&empty);
         let class_path =
             ClassPath::of(environment, self.jars.clone(), &self.options.config).await?;
-        let mut paths: Vec<_> = class_path
-            .paths
-            .iter()
-            .map(|path| path.to_string_lossy())
-            .collect();
-        let message = match &self.question.subject {
-            Some(Subject::Call(call)) => {
-                json!({"paths": paths, "call": to_json(call, "JavaCall")?})
-            }
+        let mut jar_paths: Vec<_> = class_path.paths.iter().map(path_text).collect();
+        let access = self.access.clone();
+        let subject = match self.question.subject.clone() {
+            Some(Subject::Call(call)) => question::Subject::Call(call),
             Some(Subject::Table(table)) => {
-                let (table, access) = (table.clone(), self.access.clone());
-                let table = blocking(move || table_json(&table, &access)).await?;
-                json!({"paths": paths, "table": table})
+                question::Subject::Table(blocking(move || resolve_table(&table, &access)).await?)
             }
-            Some(Subject::Cdc(question)) => {
-                let (tables, access) = (question.tables.clone(), self.access.clone());
-                let resolve = move || {
-                    tables
-                        .iter()
-                        .map(|table| table_json(table, &access))
-                        .collect::<Result<Vec<_>>>()
-                };
-                let tables = blocking(resolve).await?;
-                let plan = question.has_plan.then(|| paths.pop());
-                json!({"paths": paths, "cdc_tables": tables, "plan": plan, "drop_replication_slots": question.drop_replication_slots})
+            Some(Subject::Cdc(cdc)) => {
+                let tables = cdc.tables.into_iter();
+                let resolve = move || tables.map(|table| resolve_table(&table, &access)).collect();
+                question::Subject::Databases(Databases {
+                    tables: blocking(resolve).await?,
+                    plan_path: jar_paths.pop_if(|_| cdc.has_plan),
+                    drop_replication_slots: cdc.drop_replication_slots,
+                })
             }
             None => {
                 return Err(Error::Config(
@@ -81,7 +73,8 @@ impl Request<'_> {
                 ));
             }
         };
-        Ok((class_path.line, message))
+        let subject = Some(subject);
+        Ok((class_path.line, Question { jar_paths, subject }))
     }
 }
 
@@ -181,12 +174,21 @@ fn hashes(question: &v1::JavaQuestion) -> BTreeSet<String> {
 fn read_answer(tag: u8, payload: &[u8]) -> Result<v1::JavaAnswer> {
     match tag {
         _ if payload.len() > CONTROL_MESSAGE_BYTES => Err(invalid_answer("it is too large")),
-        protocol::BATCH => parse_answer(payload),
+        protocol::BATCH => {
+            let mut answer = v1::JavaAnswer::decode(payload).map_err(invalid_answer)?;
+            let result = answer.result.as_mut();
+            redact_result(result.ok_or_else(|| invalid_answer("it has no result"))?);
+            Ok(answer)
+        }
         protocol::ERROR => {
             Err(Language::Java.restartable(String::from_utf8_lossy(payload).into_owned()))
         }
         _ => Err(invalid_answer(format_args!("unknown frame {tag}"))),
     }
+}
+
+fn invalid_answer(reason: impl std::fmt::Display) -> Error {
+    Language::Java.restartable(format!("the JVM sent an invalid answer: {reason}"))
 }
 
 struct Jvm {
@@ -227,13 +229,8 @@ impl Jvm {
         })
     }
 
-    async fn exchange(&mut self, message: &Value) -> std::io::Result<(u8, Vec<u8>)> {
-        protocol::write(
-            &mut self.socket,
-            protocol::SETUP,
-            message.to_string().as_bytes(),
-        )
-        .await?;
+    async fn exchange(&mut self, message: &Question) -> std::io::Result<(u8, Vec<u8>)> {
+        protocol::write(&mut self.socket, protocol::SETUP, &message.encode_to_vec()).await?;
         let frame = protocol::read(&mut self.socket).await?;
         drop(self.arguments.take());
         Ok(frame)
@@ -310,6 +307,16 @@ mod tests {
         v1::JavaQuestion {
             environment: Some(environment),
             ..Default::default()
+        }
+    }
+
+    #[test]
+    fn an_answer_needs_a_result() {
+        for payload in [&b""[..], b"\x0a\x031.2", b"\x12\x05"] {
+            assert!(
+                read_answer(protocol::BATCH, payload).is_err(),
+                "{payload:?}"
+            );
         }
     }
 

@@ -3,16 +3,16 @@
 mod inspection;
 mod inspector;
 mod jars;
-mod json;
 mod launcher;
+mod secrets;
 mod worker;
 
 pub(crate) use inspection::{IdleInspection, Inspection, Request};
 pub use inspector::Inspector;
 pub use jars::class_path;
-pub use json::{table_json, to_json};
 pub(crate) use launcher::JavaOptions;
-pub(crate) use worker::program;
+pub use secrets::resolve_table;
+pub(crate) use worker::{program, setup};
 
 use weir_dataflow::{Error, Result};
 

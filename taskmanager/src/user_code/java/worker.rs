@@ -1,7 +1,9 @@
 //! The JVM that runs an operator's Java functions.
 
 use std::io;
+use std::path::PathBuf;
 
+use prost::Message;
 use tempfile::{NamedTempFile, TempDir};
 use weir_common::job_memory::Need;
 use weir_common::private_files;
@@ -9,7 +11,10 @@ use weir_common::settings::{JAVA_WORKER_HEAP, JVM_OPTIONS};
 use weir_common::worker_settings::WorkerSettings;
 use weir_dataflow::{Error, OpenContext, Result};
 use weir_flink::{LogProgress, Runtime};
-use weir_proto::v1;
+use weir_jvm::path_text;
+use weir_operators::python::BoundCall;
+use weir_proto::v1::python_function::{Code, Kind};
+use weir_proto::{jvm, v1};
 
 use super::jars::{self, ClassPath};
 use super::launcher::{JvmSpec, not_started};
@@ -58,6 +63,42 @@ pub fn program(host: &FunctionHost<'_>, context: &OpenContext) -> Result<Program
             _directory: directory,
         }),
     })
+}
+
+/// The worker's first frame.
+pub fn setup(jars: &[PathBuf], calls: &[BoundCall], context: &OpenContext) -> Vec<u8> {
+    let info = &context.info;
+    let setup = jvm::FunctionSetup {
+        jar_paths: jars.iter().map(path_text).collect(),
+        calls: calls.iter().map(describe_call).collect(),
+        dead_letters: info.row_problems.diverts_errors(),
+        settings: (*context.job_options).clone(),
+        task_name: info.name.to_string(),
+        subtask_index: info.subtask,
+        parallelism: info.parallelism,
+        max_parallelism: info.max_parallelism,
+        attempt: info.attempt.0,
+    };
+    setup.encode_to_vec()
+}
+
+fn describe_call(call: &BoundCall) -> jvm::FunctionCall {
+    let arguments = call.arguments.iter();
+    let (columns, types) = arguments
+        .map(|(column, field)| (*column as u32, field.to_string()))
+        .unzip();
+    jvm::FunctionCall {
+        name: call.function.name.clone(),
+        is_table: call.function.kind() == Kind::Table,
+        code: match &call.function.code {
+            Some(Code::Java(code)) => Some(code.clone()),
+            _ => None,
+        },
+        columns,
+        types,
+        condition: call.condition.map(|column| column as u32),
+        result_type: call.result.to_string(),
+    }
 }
 
 fn environment(host: &FunctionHost<'_>, context: &OpenContext) -> Result<v1::JavaEnvironment> {

@@ -47,7 +47,7 @@ fn a_jar_and_sql_are_recovered_with_exact_output() {
 
     let successor = serve("1.20", &conf);
     for service in [&counts.service, &successor] {
-        hosted::finish(&mut service.command(&["recover"])).fine();
+        hosted::finish(&mut service.command(&["cluster", "recover"])).fine();
         assert_eq!(snapshots(service), before);
         for name in names {
             assert!(

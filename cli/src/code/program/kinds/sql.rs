@@ -1,7 +1,8 @@
 //! A SQL script on Flink's planner: writes its statements for `weir.host.sql.SqlMain`.
 
 use anyhow::Context;
-use serde_json::{Value, json};
+use prost::Message;
+use weir_proto::jvm::{SqlScript, SqlStatement};
 use weir_sql::hosting::{FlinkStatement, flink_statements};
 use weir_sql::{Properties, SqlError};
 
@@ -25,13 +26,13 @@ pub fn entry(preparation: &Preparation<'_>) -> anyhow::Result<Entry> {
             .at_location(query.start)
             .into());
     }
-    let script = json!({
-        "statements": statements.iter().map(describe).collect::<Value>(),
-        "single_job": is_application,
-        "output": output,
-    });
-    let file = preparation.scratch.join("statements.json");
-    std::fs::write(&file, script.to_string())
+    let script = SqlScript {
+        statements: statements.iter().map(describe).collect(),
+        single_job: is_application,
+        output_handle: output,
+    };
+    let file = preparation.scratch.join("statements.pb");
+    std::fs::write(&file, script.encode_to_vec())
         .with_context(|| format!("cannot write {}", file.display()))?;
     Ok(Entry {
         main_class: MAIN_CLASS.to_owned(),
@@ -41,13 +42,13 @@ pub fn entry(preparation: &Preparation<'_>) -> anyhow::Result<Entry> {
     })
 }
 
-fn describe(statement: &FlinkStatement) -> Value {
+fn describe(statement: &FlinkStatement) -> SqlStatement {
     let (key, value) = statement.setting.clone().unzip();
-    json!({
-        "text": statement.text,
-        "line": statement.start.line,
-        "column": statement.start.column,
-        "key": key,
-        "value": value,
-    })
+    SqlStatement {
+        text: statement.text.clone(),
+        line: statement.start.line as u32,
+        column: statement.start.column as u32,
+        key,
+        value,
+    }
 }

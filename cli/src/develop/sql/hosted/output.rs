@@ -3,10 +3,11 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use anyhow::Context;
-use serde_json::json;
 use weir_dataflow::RowKind;
 use weir_jvm::{Endpoint, Frame};
-use weir_session::hosted::{Event, Message};
+use weir_proto::jvm::sql_output::Kind;
+use weir_proto::jvm::{SqlOutput, SqlPrinted, SqlQuery, SqlRow};
+use weir_session::executor::Table;
 
 use crate::args::{ResultMode, RowFormat};
 use crate::develop::sql::render::{Display, Renderer, print_rows};
@@ -44,10 +45,27 @@ impl Output {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn print(&self, message: Message, query: &mut Option<Renderer>) -> anyhow::Result<()> {
-        match message.into_event(&self.warning) {
-            Event::Table(table) => print_rows(self.format, &table),
-            Event::Begin { columns, bounded } => {
+    fn print(&self, output: SqlOutput, query: &mut Option<Renderer>) -> anyhow::Result<()> {
+        let print_table = |columns, rows| {
+            let boolean = None;
+            print_rows(
+                self.format,
+                &Table {
+                    columns,
+                    boolean,
+                    rows,
+                },
+            )
+        };
+        match output.kind.context("an empty message")? {
+            Kind::Table(table) => {
+                print_table(table.columns, table.rows.into_iter().map(cells).collect())
+            }
+            Kind::Plan(plan) => {
+                let text = format!("== Planner ==\nNote: {}\n\n{plan}", self.warning);
+                print_table(vec!["result".to_owned()], vec![vec![Some(text)]])
+            }
+            Kind::Begin(SqlQuery { columns, bounded }) => {
                 let display = Display {
                     mode: if bounded {
                         self.mode
@@ -61,29 +79,30 @@ impl Output {
                 *query = Some(Renderer::for_texts(columns, display));
                 Ok(())
             }
-            Event::Row { kind, cells } => {
-                let kind = RowKind::from_u8(kind).context("invalid row kind")?;
+            Kind::Row(row) => {
+                let kind = u8::try_from(row.kind).ok().and_then(RowKind::from_u8);
+                let kind = kind.context("invalid row kind")?;
                 let query = query.as_mut().context("a row outside of a query")?;
-                query.add_rows(vec![cells], &|_| kind)
+                query.add_rows(vec![cells(row)], &|_| kind)
             }
-            Event::End => query.take().map_or(Ok(()), |query| query.finish()),
+            Kind::End(_) => query.take().map_or(Ok(()), |query| query.finish()),
         }
     }
 }
 
-impl Endpoint for Output {
-    fn next(&self) -> Option<Frame> {
-        None
-    }
+fn cells(row: SqlRow) -> Vec<Option<String>> {
+    row.cells.into_iter().map(|cell| cell.text).collect()
+}
 
+impl Endpoint for Output {
     fn call(&self, frame: Frame) -> weir_dataflow::Result<Frame> {
         let mut state = self.state();
         if let Err(error) = self.print(frame.parse()?, &mut state.query) {
             state.error = Some(error);
         }
-        // `json` asks for each row of a query as one cell with a JSON object.
-        let reply =
-            json!({"json": self.format == RowFormat::Json, "failed": state.error.is_some()});
-        Frame::new(&reply, Vec::new())
+        Ok(Frame::new(&SqlPrinted {
+            wants_json: self.format == RowFormat::Json,
+            failed: state.error.is_some(),
+        }))
     }
 }

@@ -1,6 +1,5 @@
 use weir_common::ids::{SubtaskId, VertexId};
 use weir_common::limits::CHANNEL_ELEMENTS;
-use weir_jvm::Frame;
 
 use super::*;
 use crate::memory::exchange::ExchangeMemory;
@@ -74,10 +73,11 @@ fn received(consumer: &SubtaskChannels) -> Vec<String> {
     inputs.map(describe).collect()
 }
 
-fn assert_posted(channels: &SubtaskChannels, message: &ToSubtask) {
+fn assert_posted(channels: &SubtaskChannels, message: ToSubtask) {
     let mailbox = &channels.context.signals.mailbox;
     assert!(mailbox.queued_bytes() > 0, "no {message:?}");
-    assert_eq!(mailbox.take_frame(), Frame::new(message, vec![]).ok());
+    let posted: weir_proto::jvm::ToSubtask = mailbox.take_frame().unwrap().parse().unwrap();
+    assert_eq!(posted.kind, Some(message));
 }
 
 #[test]
@@ -92,7 +92,7 @@ fn an_empty_poll_is_followed_by_one_message() {
     assert_eq!(received(&consumer), ["0:1"]);
     producers[1].send(0, 0, vec![2]).unwrap();
     producers[1].send(0, 0, vec![3]).unwrap();
-    assert_posted(&consumer, &ToSubtask::InputAvailable);
+    assert_posted(&consumer, ToSubtask::InputAvailable(true));
     assert_eq!(consumer.context.signals.mailbox.queued_bytes(), 0);
     assert_eq!(received(&consumer), ["1:2", "1:3"]);
 }
@@ -109,7 +109,7 @@ fn a_full_output_queues_and_resumes_in_order() {
     assert_eq!(received(&fixture.consumer).len(), CHANNEL_ELEMENTS);
     assert_eq!(producer.context.signals.mailbox.take(), Some(Mail::Nudge));
     producer.resume_output().unwrap();
-    assert_posted(producer, &ToSubtask::OutputAvailable);
+    assert_posted(producer, ToSubtask::OutputAvailable(true));
     assert_eq!(received(&fixture.consumer), ["0:100"]);
 }
 
@@ -132,7 +132,7 @@ fn an_abort_releases_the_gate_and_wakes_the_subtask() {
     fixture.producers[0].send(0, 0, vec![1]).unwrap();
     assert!(received(&fixture.consumer).is_empty());
     fixture.consumer.abort(CheckpointId(1));
-    assert_posted(&fixture.consumer, &ToSubtask::InputAvailable);
+    assert_posted(&fixture.consumer, ToSubtask::InputAvailable(true));
     assert_eq!(received(&fixture.consumer), ["0:1"]);
 }
 

@@ -4,10 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::Instant;
-use tonic::Code;
-use weir_common::backoff::Backoff;
+use tonic::{Code, Status};
 use weir_common::limits::CONTROL_MESSAGE_BYTES;
+use weir_common::retry::Retry;
 use weir_dataflow::Error;
 use weir_proto::transport::Channel;
 use weir_proto::v1;
@@ -21,7 +20,9 @@ const QUEUED_MESSAGES: usize = 256;
 const CALL_BYTES: usize = 1 << 20;
 /// Includes the time that the peer may take to receive its deployment.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(60);
-const MAX_RETRY_DELAY: Duration = Duration::from_millis(500);
+/// Gives up shortly before the timeout, so that the error has the last cause.
+const RETRY: Retry = Retry::new(Duration::from_millis(50), Duration::from_millis(500))
+    .timeout(DELIVERY_TIMEOUT.saturating_sub(Duration::from_secs(1)));
 
 pub type Link = mpsc::Sender<Outgoing>;
 
@@ -97,26 +98,20 @@ fn fill_batch(first: Outgoing, queue: &mut mpsc::Receiver<Outgoing>) -> Vec<Outg
 }
 
 async fn deliver(route: &Route, request: &v1::SendHostedMessagesRequest) -> Result<(), String> {
-    let mut client = TaskManagerControlClient::new(route.channel.clone())
-        .max_encoding_message_size(CONTROL_MESSAGE_BYTES);
-    let deadline = Instant::now() + DELIVERY_TIMEOUT;
-    let mut failures = 0;
-    loop {
-        let call = client.send_hosted_messages(request.clone());
-        let status = match tokio::time::timeout_at(deadline, call).await {
-            Ok(Ok(_)) => return Ok(()),
-            Ok(Err(status)) => status,
-            Err(_) => return Err("timed out".to_owned()),
-        };
-        let is_final = matches!(
+    let send = || async {
+        TaskManagerControlClient::new(route.channel.clone())
+            .max_encoding_message_size(CONTROL_MESSAGE_BYTES)
+            .send_hosted_messages(request.clone())
+            .await
+    };
+    let is_transient = |status: &Status| {
+        !matches!(
             status.code(),
             Code::FailedPrecondition | Code::InvalidArgument
-        );
-        failures += 1;
-        let delay = Backoff::CALLS.delay_jittered(failures).min(MAX_RETRY_DELAY);
-        if is_final || Instant::now() + delay >= deadline {
-            return Err(describe(&status));
-        }
-        tokio::time::sleep(delay).await;
+        )
+    };
+    match tokio::time::timeout(DELIVERY_TIMEOUT, RETRY.run(send, is_transient)).await {
+        Ok(answer) => answer.map(drop).map_err(|status| describe(&status)),
+        Err(_) => Err("timed out".to_owned()),
     }
 }

@@ -17,7 +17,7 @@ public class MiniClusterPipelineExecutorServiceLoader implements PipelineExecuto
     this.cluster = cluster;
   }
 
-  /** Adds what {@code weir run} sets for every program. */
+  /** Adds what {@code weir job run} sets for every program. */
   public static Configuration updateConfigurationForMiniCluster(
       Configuration configuration, Collection<Path> jars, Collection<URL> classPaths) {
     configuration.setString("execution.target", "minicluster");

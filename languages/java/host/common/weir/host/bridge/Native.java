@@ -4,7 +4,7 @@ package weir.host.bridge;
 final class Native {
   private Native() {}
 
-  /** Element 0 of a frame is its JSON header, and the others are its payloads. */
+  /** Element 0 of a frame is its message, and the others are its payloads. */
   static native byte[][] next(long endpoint);
 
   static native byte[][] call(long endpoint, byte[][] frame);

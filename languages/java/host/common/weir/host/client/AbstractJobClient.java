@@ -2,8 +2,8 @@ package weir.host.client;
 
 import java.io.IOException;
 import java.util.HashMap;
+import java.util.List;
 import java.util.Map;
-import java.util.Objects;
 import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Executor;
@@ -19,11 +19,13 @@ import org.apache.flink.runtime.dispatcher.UnavailableDispatcherOperationExcepti
 import org.apache.flink.runtime.jobgraph.OperatorID;
 import org.apache.flink.runtime.operators.coordination.CoordinationRequest;
 import org.apache.flink.runtime.operators.coordination.CoordinationResponse;
-import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.JsonNode;
-import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.ObjectNode;
 import org.apache.flink.util.OptionalFailure;
 import org.apache.flink.util.concurrent.ExecutorThreadFactory;
-import weir.host.bridge.Frame;
+import weir.host.bridge.Messages.CallProgramRequest;
+import weir.host.bridge.Messages.JobState;
+import weir.host.bridge.Messages.ProgramReply;
+import weir.host.bridge.Messages.ProgramRequest;
+import weir.host.bridge.Messages.Savepoint;
 import weir.host.runtime.LocalJobs;
 import weir.host.runtime.Plan;
 import weir.host.runtime.ProgramCalls;
@@ -63,7 +65,7 @@ public abstract class AbstractJobClient implements JobClient {
   public CompletableFuture<Void> cancel() {
     // Synchronous, because callers such as collect() let main() return without waiting for it.
     try {
-      session.call(request("cancel"));
+      session.call(new ProgramRequest().cancel(id));
       return CompletableFuture.completedFuture(null);
     } catch (RuntimeException failure) {
       return CompletableFuture.failedFuture(failure);
@@ -73,12 +75,13 @@ public abstract class AbstractJobClient implements JobClient {
   @Override
   public CompletableFuture<String> stopWithSavepoint(
       boolean advanceToEndOfEventTime, String directory, SavepointFormatType format) {
-    return savepoint(request("stop").put("drain", advanceToEndOfEventTime), directory);
+    return savepoint(
+        new Savepoint().directory(directory).stop(true).drain(advanceToEndOfEventTime));
   }
 
   @Override
   public CompletableFuture<String> triggerSavepoint(String directory, SavepointFormatType format) {
-    return savepoint(request("savepoint"), directory);
+    return savepoint(new Savepoint().directory(directory));
   }
 
   @Override
@@ -109,7 +112,8 @@ public abstract class AbstractJobClient implements JobClient {
   }
 
   private byte[] callJob(byte[] request) {
-    return session.call(request("call"), request).payloads().get(0);
+    var call = new CallProgramRequest().jobId(id).request(request);
+    return session.call(new ProgramRequest().call(call)).results().get(0);
   }
 
   /** Empty while the job is starting or restarting, and after it has failed. */
@@ -124,26 +128,26 @@ public abstract class AbstractJobClient implements JobClient {
   }
 
   private JobStatus status() {
-    String state = session.call(request("status")).header().path("state").asText();
+    JobState state = session.call(new ProgramRequest().status(id)).state();
     return switch (state) {
-      case "CREATED", "SCHEDULING" -> JobStatus.CREATED;
-      case "STOPPING" -> JobStatus.RUNNING;
-      default -> JobStatus.valueOf(state);
+      case JOB_STATE_CREATED, JOB_STATE_SCHEDULING -> JobStatus.CREATED;
+      case JOB_STATE_STOPPING -> JobStatus.RUNNING;
+      default -> JobStatus.valueOf(state.name().replace("JOB_STATE_", ""));
     };
   }
 
   private JobExecutionResult awaitResult()
       throws JobExecutionException, IOException, ClassNotFoundException {
-    JsonNode end = session.call(request("wait")).header();
-    return switch (end.path("state").asText()) {
-      case "FINISHED" -> finished(end.path("runtime_ms").asLong());
-      case "CANCELED" -> throw new JobCancellationException(getJobID(), "Job was cancelled.", null);
+    ProgramReply end = session.call(new ProgramRequest().awaitEnd(id));
+    return switch (end.state()) {
+      case JOB_STATE_FINISHED -> finished(end.runtimeMs());
+      case JOB_STATE_CANCELED ->
+          throw new JobCancellationException(getJobID(), "Job was cancelled.", null);
       default ->
           throw new JobFailure(
               getJobID(),
-              end.path("report").asText(),
-              loan.failure(id)
-                  .orElseGet(() -> StackTraces.parse(end.path("failure").asText(), userCode)));
+              end.report(),
+              loan.failure(id).orElseGet(() -> StackTraces.parse(end.failure(), userCode)));
     };
   }
 
@@ -174,19 +178,14 @@ public abstract class AbstractJobClient implements JobClient {
   private Map<String, OptionalFailure<Object>> finalAccumulators()
       throws IOException, ClassNotFoundException {
     if (finalAccumulators == null) {
-      Frame reply = session.call(request("accumulators"));
-      finalAccumulators = ProgramCalls.accumulators(reply.payloads(), userCode);
+      List<byte[]> parts = session.call(new ProgramRequest().accumulators(id)).results();
+      finalAccumulators = ProgramCalls.accumulators(parts, userCode);
     }
     return finalAccumulators;
   }
 
-  private CompletableFuture<String> savepoint(ObjectNode request, String directory) {
-    request.put("directory", Objects.toString(directory, ""));
-    return async(() -> session.call(request).header().path("path").asText());
-  }
-
-  private ObjectNode request(String type) {
-    return Frame.header(type).put("job_id", id);
+  private CompletableFuture<String> savepoint(Savepoint request) {
+    return async(() -> session.call(new ProgramRequest().savepoint(request.jobId(id))).path());
   }
 
   private static <T> CompletableFuture<T> async(Callable<T> call) {

@@ -4,15 +4,12 @@ import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.List;
 import java.util.Map;
-import java.util.Objects;
 import org.apache.flink.api.connector.source.Boundedness;
 import org.apache.flink.runtime.OperatorIDPair;
 import org.apache.flink.runtime.jobgraph.JobGraph;
 import org.apache.flink.runtime.jobgraph.JobType;
 import org.apache.flink.runtime.jobgraph.JobVertex;
 import org.apache.flink.runtime.jobgraph.OperatorID;
-import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.ArrayNode;
-import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.ObjectNode;
 import org.apache.flink.streaming.api.graph.StreamConfig;
 import org.apache.flink.streaming.api.graph.StreamNode;
 import org.apache.flink.streaming.api.operators.InputFormatOperatorFactory;
@@ -21,6 +18,12 @@ import org.apache.flink.streaming.api.operators.StreamOperatorFactory;
 import org.apache.flink.streaming.api.operators.UdfStreamOperatorFactory;
 import org.apache.flink.streaming.api.operators.collect.CollectSinkOperatorFactory;
 import org.apache.flink.streaming.runtime.operators.sink.SinkWriterOperatorFactory;
+import weir.host.bridge.Messages;
+import weir.host.bridge.Messages.HostedOperator;
+import weir.host.bridge.Messages.JarEdge;
+import weir.host.bridge.Messages.JobDescription;
+import weir.host.bridge.Messages.PlannedOperator;
+import weir.host.bridge.Messages.PlannedVertex;
 import weir.host.cdc.CdcSource;
 import weir.host.runtime.Plan;
 
@@ -42,28 +45,24 @@ public final class GraphDescription {
     this.vertices = graph.getVerticesSortedTopologicallyFromSources();
   }
 
-  public void writeTo(ObjectNode job) {
-    ArrayNode described = job.putArray("vertices");
-    ArrayNode edges = job.putArray("edges");
+  public JobDescription describe() {
+    JobDescription job = new JobDescription().name(graph.getName());
     for (JobVertex vertex : vertices) {
-      writeVertex(vertex, described.addObject());
-      Plan.outputs(vertex).forEach(edge -> writeEdge(edge, edges.addObject()));
+      job.addToVertices(describe(vertex));
+      Plan.outputs(vertex).forEach(edge -> job.addToEdges(describe(edge)));
+    }
+    for (CdcSource source : cdcSources) {
+      String slot = source.replicationSlot().orElse("");
+      job.addToCdcSources(new Messages.CdcSource().table(source.name()).replicationSlot(slot));
     }
     bounded |= graph.getJobConfiguration().get(WeirEnvironment.BOUNDED);
     boolean batch = graph.getJobType() == JobType.BATCH;
-    job.put("name", graph.getName()).put("batch", batch).put("bounded", batch || bounded);
-    job.put("collects", collects);
-    ArrayNode cdc = job.putArray("cdc_sources");
-    for (CdcSource source : cdcSources) {
-      cdc.addObject()
-          .put("table", source.name())
-          .put("replication_slot", source.replicationSlot().orElse(""));
-    }
+    return job.batch(batch).bounded(batch || bounded).collects(collects);
   }
 
-  private void writeVertex(JobVertex vertex, ObjectNode out) {
+  private PlannedVertex describe(JobVertex vertex) {
     boolean nonParallel = vertex.getMaxParallelism() == 1;
-    ArrayNode operators = out.putArray("operators");
+    PlannedVertex described = new PlannedVertex();
     for (StreamConfig config : chain(vertex)) {
       StreamNode node = nodes.get(config.getVertexID());
       StreamOperatorFactory<?> factory =
@@ -73,25 +72,27 @@ public final class GraphDescription {
       collects |= factory instanceof CollectSinkOperatorFactory;
       nonParallel |= isNonParallel(factory);
       CdcSource.of(config.getOperatorName(), factory).ifPresent(cdcSources::add);
-      operators
-          .addObject()
-          .put("id", config.getOperatorID().toHexString())
-          .put("name", Objects.toString(config.getOperatorName(), ""))
-          .put("uid", node == null ? "" : Objects.toString(node.getTransformationUID(), ""))
-          .put("uid_hash", uidHash(vertex, config.getOperatorID()))
-          .put("keyed", config.getStateKeySerializer(userCode) != null)
-          .put("source", source)
-          .put(
-              "sink",
-              factory instanceof SinkWriterOperatorFactory || !source && hasNoOutput(config));
+      HostedOperator traits =
+          new HostedOperator()
+              .userUid(node == null ? "" : node.getTransformationUID())
+              .keyed(config.getStateKeySerializer(userCode) != null)
+              .source(source)
+              .sink(factory instanceof SinkWriterOperatorFactory || !source && hasNoOutput(config));
+      described.addToOperators(
+          new PlannedOperator()
+              .id(config.getOperatorID().toHexString())
+              .name(config.getOperatorName())
+              .uidHash(uidHash(vertex, config.getOperatorID()))
+              .traits(traits));
     }
     boolean keepsDefault = graph.getJobConfiguration().get(WeirEnvironment.KEEPS_PARALLELISM);
-    out.put("id", vertex.getID().toHexString())
-        .put("name", vertex.getName())
-        .put("parallelism", Math.max(1, vertex.getParallelism()))
-        .put("max_parallelism", Math.max(0, vertex.getMaxParallelism()))
-        .put("explicit_parallelism", keepsDefault || vertex.isParallelismConfigured())
-        .put("non_parallel", nonParallel && vertex.getParallelism() <= 1);
+    return described
+        .id(vertex.getID().toHexString())
+        .name(vertex.getName())
+        .parallelism(Math.max(1, vertex.getParallelism()))
+        .maxParallelism(Math.max(0, vertex.getMaxParallelism()))
+        .explicitParallelism(keepsDefault || vertex.isParallelismConfigured())
+        .nonParallel(nonParallel && vertex.getParallelism() <= 1);
   }
 
   /** What the program has passed to setUidHash(), or an empty string. */
@@ -104,13 +105,14 @@ public final class GraphDescription {
         .orElse("");
   }
 
-  private void writeEdge(Plan.Edge edge, ObjectNode out) {
-    out.put("source", vertices.indexOf(edge.source()))
-        .put("output", edge.sourceOutput())
-        .put("target", vertices.indexOf(edge.target()))
-        .put("input", edge.targetInput())
-        .put("pointwise", edge.pointwise())
-        .put("forward", edge.target().getInputs().get(edge.targetInput()).isForward());
+  private JarEdge describe(Plan.Edge edge) {
+    return new JarEdge()
+        .source(vertices.indexOf(edge.source()))
+        .output(edge.sourceOutput())
+        .target(vertices.indexOf(edge.target()))
+        .input(edge.targetInput())
+        .pointwise(edge.pointwise())
+        .forward(edge.target().getInputs().get(edge.targetInput()).isForward());
   }
 
   /** The head comes first. Chained sources are included. */

@@ -14,7 +14,7 @@ import org.apache.flink.configuration.PipelineOptions;
 import org.apache.flink.configuration.ReadableConfig;
 import org.apache.flink.runtime.jobgraph.JobGraph;
 import org.apache.flink.util.FileUtils;
-import weir.host.bridge.Frame;
+import weir.host.bridge.Messages.ProgramRequest;
 import weir.host.library.UserClassLoaders;
 import weir.host.runtime.Plan;
 
@@ -58,7 +58,8 @@ final class JobFiles {
       return program;
     }
     // One loader, as on a worker: a class of the program may need one of an added jar.
-    List<URL> urls = UserCode.classPath(session.classPath(), session.properties(), scratch);
+    List<URL> urls =
+        UserCode.classPath(session.classPath(), session.launch().properties(), scratch);
     urls.addAll(urls.size() - 1, addedJars);
     return UserClassLoaders.create(urls, session.configuration());
   }
@@ -102,7 +103,6 @@ final class JobFiles {
   }
 
   private String register(Path file) {
-    var request = Frame.header("artifact").put("path", file.toAbsolutePath().toString());
-    return session.call(request).header().path("sha256").asText();
+    return session.call(new ProgramRequest().artifact(file.toAbsolutePath().toString())).sha256();
   }
 }

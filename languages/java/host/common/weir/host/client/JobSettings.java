@@ -2,14 +2,16 @@ package weir.host.client;
 
 import java.io.IOException;
 import java.time.Duration;
+import java.util.HashMap;
 import java.util.List;
+import java.util.Map;
 import org.apache.flink.api.common.ExecutionConfig;
 import org.apache.flink.configuration.CheckpointingOptions;
 import org.apache.flink.configuration.ConfigOption;
 import org.apache.flink.configuration.Configuration;
 import org.apache.flink.configuration.RestartStrategyOptions;
 import org.apache.flink.runtime.jobgraph.JobGraph;
-import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.ObjectNode;
+import weir.host.bridge.Messages.JobDescription;
 
 /** The settings of a job that Weir itself applies, under their current keys. */
 final class JobSettings {
@@ -40,21 +42,21 @@ final class JobSettings {
 
   private JobSettings() {}
 
-  static void writeTo(ObjectNode job, JobGraph graph, ClassLoader userCode) throws IOException {
+  static void writeTo(JobDescription job, JobGraph graph, ClassLoader userCode) throws IOException {
     Configuration configuration = new Configuration(graph.getJobConfiguration());
     try {
       ExecutionConfig execution = graph.getSerializedExecutionConfig().deserializeValue(userCode);
-      job.put("parallelism", Math.max(0, execution.getParallelism()));
+      job.parallelism(Math.max(0, execution.getParallelism()));
       FlinkLine.addLegacySettings(graph, execution, userCode, configuration);
     } catch (ClassNotFoundException cause) {
       throw new IOException("cannot read the job's execution configuration", cause);
     }
-    ObjectNode settings = job.putObject("settings");
+    Map<String, String> settings = new HashMap<>();
     for (ConfigOption<?> option : OPTIONS) {
       configuration.getOptional(option).ifPresent(it -> settings.put(option.key(), text(it)));
     }
     settings.put(CheckpointingOptions.CHECKPOINTING_INTERVAL.key(), intervalMs(graph) + " ms");
-    job.put("default_interval", WeirEnvironment.hasDefaultInterval(configuration));
+    job.settings(settings).defaultInterval(WeirEnvironment.hasDefaultInterval(configuration));
   }
 
   private static long intervalMs(JobGraph graph) {

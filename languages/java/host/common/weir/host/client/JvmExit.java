@@ -3,7 +3,8 @@ package weir.host.client;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 import weir.host.bridge.Endpoint;
-import weir.host.bridge.Frame;
+import weir.host.bridge.Messages.ExitStatus;
+import weir.host.bridge.Messages.ProgramRequest;
 
 /**
  * Coordinates the end of a process that has run a program.
@@ -33,7 +34,7 @@ public final class JvmExit {
    * If the command has succeeded, the status of a pending {@code System.exit()} applies.
    */
   public static void run(long endpoint) throws InterruptedException {
-    int status = new Endpoint(endpoint).call(Frame.header("status")).header().path("code").asInt();
+    int status = new ExitStatus(new Endpoint(endpoint).next().message()).code();
     session = null;
     System.out.flush();
     System.err.flush();
@@ -56,7 +57,7 @@ public final class JvmExit {
     }
     exiting = true;
     System.out.flush();
-    current.call(Frame.header("exit").put("caller", caller()));
+    current.call(new ProgramRequest().exit(caller()));
     try {
       COMMAND_ENDED.await();
     } catch (InterruptedException interrupted) {

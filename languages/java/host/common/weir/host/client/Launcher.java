@@ -10,9 +10,9 @@ import org.apache.flink.client.program.PackagedProgram;
 import org.apache.flink.client.program.ProgramInvocationException;
 import org.apache.flink.configuration.Configuration;
 import org.apache.flink.configuration.DeploymentOptions;
-import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.ObjectNode;
 import weir.host.bridge.Endpoint;
-import weir.host.bridge.Frame;
+import weir.host.bridge.Messages.Launch;
+import weir.host.bridge.Messages.ProgramRequest;
 import weir.host.library.RuntimeLibrary;
 import weir.host.library.UserClassLoaders;
 import weir.host.tableapi.CallSites;
@@ -25,17 +25,19 @@ public final class Launcher {
   public static void run(long endpoint) {
     Session session = new Session(new Endpoint(endpoint));
     JvmExit.reportTo(session);
-    ObjectNode ended = Frame.header("ended");
+    Launch launch = session.launch();
+    ProgramRequest ended = new ProgramRequest();
     PackagedProgram program = null;
     try {
       program = load(session);
       program.invokeInteractiveModeForExecution();
+      ended.returned(true);
     } catch (Throwable failure) {
       boolean lacksProperties =
           program != null
-              && RuntimeProperties.areEmpty(session.properties())
+              && RuntimeProperties.areEmpty(launch.properties())
               && RuntimeProperties.wereReadBy(program);
-      ended.put("failure", Diagnosis.describe(failure, session.programName(), lacksProperties));
+      ended.failed(Diagnosis.describe(failure, launch.name(), lacksProperties));
     }
     System.out.flush();
     session.call(ended);
@@ -46,14 +48,15 @@ public final class Launcher {
 
   private static PackagedProgram load(Session session)
       throws IOException, ProgramInvocationException {
-    if (session.followsTables()) {
+    Launch launch = session.launch();
+    if (launch.followsTables()) {
       CallSites.redirect();
     }
     Configuration configuration = session.configuration();
     configuration.set(DeploymentOptions.TARGET, WeirExecutorFactory.NAME);
-    String mainClass = session.mainClass().isEmpty() ? manifestMain(session) : session.mainClass();
+    String mainClass = launch.mainClass().isEmpty() ? manifestMain(session) : launch.mainClass();
     List<URL> classPath =
-        UserCode.classPath(session.classPath(), session.properties(), session.scratch());
+        UserCode.classPath(session.classPath(), launch.properties(), session.scratch());
     UserClassLoaders.configure(classPath, configuration);
     RuntimeLibrary.initializeFileSystems(configuration);
     PackagedProgram program =
@@ -61,13 +64,13 @@ public final class Launcher {
             .setUserClassPaths(classPath)
             .setEntryPointClassName(mainClass)
             .setConfiguration(configuration)
-            .setArguments(session.arguments().toArray(String[]::new))
+            .setArguments(launch.arguments().toArray(String[]::new))
             .build();
     ClassLoader userCode = program.getUserCodeClassLoader();
     Thread.currentThread().setContextClassLoader(userCode);
     WeirExecutor executor = new WeirExecutor(session, userCode);
-    if (session.followsTables()) {
-      TableJobs.configure(session.describesAllTables(), executor::explain);
+    if (launch.followsTables()) {
+      TableJobs.configure(launch.describesAllTables(), executor::explain);
     }
     WeirEnvironment.install(WeirExecutorFactory.activate(executor), configuration, userCode);
     return program;
@@ -83,7 +86,7 @@ public final class Launcher {
       }
       if (name == null || name.isBlank()) {
         throw new WeirException(
-            session.programName()
+            session.launch().name()
                 + " has no main class; name it with --class, or add Main-Class to the jar's"
                 + " manifest");
       }

@@ -16,12 +16,15 @@ import org.apache.flink.core.execution.CacheSupportedPipelineExecutor;
 import org.apache.flink.core.execution.JobClient;
 import org.apache.flink.runtime.jobgraph.JobGraph;
 import org.apache.flink.runtime.jobgraph.SavepointRestoreSettings;
-import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.JsonNode;
-import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.ObjectNode;
 import org.apache.flink.streaming.api.graph.StreamGraph;
 import org.apache.flink.streaming.api.graph.StreamNode;
 import org.apache.flink.util.AbstractID;
-import weir.host.bridge.Frame;
+import weir.host.bridge.Messages.Explanation;
+import weir.host.bridge.Messages.JobDescription;
+import weir.host.bridge.Messages.ProgramReply;
+import weir.host.bridge.Messages.ProgramRequest;
+import weir.host.bridge.Messages.Restore;
+import weir.host.bridge.Messages.TableJob;
 import weir.host.runtime.CacheCheck;
 import weir.host.runtime.LocalJobs;
 import weir.host.runtime.Plan;
@@ -65,7 +68,7 @@ public final class WeirExecutor implements CacheSupportedPipelineExecutor {
     Map<Integer, StreamNode> nodes = new HashMap<>();
     streamGraph.getStreamNodes().forEach(node -> nodes.put(node.getId(), node));
     JobGraph graph = streamGraph.getJobGraph(userCode, null);
-    ObjectNode table = TableJobs.of(pipeline, configuration);
+    TableJob table = TableJobs.of(pipeline, configuration);
     AbstractJobClient job = submit(graph, nodes, warnings, table, configuration, userCode);
     cachedStreams.submitted(cached, job);
     return CompletableFuture.completedFuture(job);
@@ -85,23 +88,22 @@ public final class WeirExecutor implements CacheSupportedPipelineExecutor {
     return CompletableFuture.completedFuture(null);
   }
 
-  String explain(ObjectNode table, ReadableConfig settings, String flinkPlan) {
-    ObjectNode request = Frame.header("explain").put("flink_plan", flinkPlan);
+  String explain(TableJob table, ReadableConfig settings, String flinkPlan) {
     try {
       JobFiles files = new JobFiles(session, session.scratch());
-      files.jars(settings).forEach(request.putArray("jars")::add);
-      request.set("table", table.put("needs_program_files", files.hasNestedJars()));
+      Explanation request = new Explanation().flinkPlan(flinkPlan).jars(files.jars(settings));
+      request.table(table.needsProgramFiles(files.hasNestedJars()));
+      return session.call(new ProgramRequest().explain(request)).text();
     } catch (IOException cause) {
       throw new UncheckedIOException(cause);
     }
-    return session.call(request).header().path("text").asText();
   }
 
   private AbstractJobClient submit(
       JobGraph graph,
       Map<Integer, StreamNode> nodes,
       List<String> warnings,
-      ObjectNode table,
+      TableJob table,
       Configuration configuration,
       ClassLoader userCode)
       throws IOException {
@@ -110,32 +112,28 @@ public final class WeirExecutor implements CacheSupportedPipelineExecutor {
     List<String> jars = files.jars(configuration);
     ClassLoader jobCode = files.classLoader(userCode);
 
-    ObjectNode request = Frame.header("submit");
-    warnings.forEach(request.putArray("warnings")::add);
-    jars.forEach(request.putArray("jars")::add);
-    if (table != null) {
-      request.set(
-          "table",
-          table.put(
-              "needs_program_files", files.hasNestedJars() || !graph.getUserArtifacts().isEmpty()));
-    }
     try {
       Unsupported.check(graph, jobCode);
     } catch (UnsupportedOperationException unsupported) {
       throw new WeirException(unsupported.getMessage());
     }
-    JobSettings.writeTo(request, graph, jobCode);
-    restore(graph, jobCode, request);
-    new GraphDescription(graph, nodes, jobCode).writeTo(request);
+    Restore restore = restore(graph, jobCode);
+    JobDescription job = new GraphDescription(graph, nodes, jobCode).describe();
+    job.warnings(warnings).jars(jars).restore(restore);
+    JobSettings.writeTo(job, graph, jobCode);
+    if (table != null) {
+      job.table(
+          table.needsProgramFiles(files.hasNestedJars() || !graph.getUserArtifacts().isEmpty()));
+    }
     Map<String, String> cached = files.distributedCache(graph);
-    cached.values().stream().distinct().forEach(request.putArray("files")::add);
+    job.files(cached.values().stream().distinct().toList());
     byte[] plan = Plan.write(graph, cached);
-    request.put("plan", Files.write(directory.resolve("plan"), plan).toString());
+    job.planPath(Files.write(directory.resolve("plan"), plan).toString());
 
     LocalJobs.Loan loan = LocalJobs.lend(plan, jobCode);
     try {
       System.out.flush();
-      String id = session.call(request).header().path("job_id").asText();
+      String id = session.call(new ProgramRequest().submit(job)).jobId();
       return new WeirJobClient(session, id, loan);
     } catch (RuntimeException refused) {
       loan.close();
@@ -143,23 +141,21 @@ public final class WeirExecutor implements CacheSupportedPipelineExecutor {
     }
   }
 
-  private void restore(JobGraph graph, ClassLoader userCode, ObjectNode request) {
+  /** Null without a savepoint. One of Flink can change the graph's maximum parallelisms. */
+  private Restore restore(JobGraph graph, ClassLoader userCode) {
     SavepointRestoreSettings settings = graph.getSavepointRestoreSettings();
     if (!settings.restoreSavepoint()) {
-      return;
+      return null;
     }
-    JsonNode found =
-        session.call(Frame.header("locate").put("path", settings.getRestorePath())).header();
-    ObjectNode restore = request.putObject("restore");
-    restore.put("path", found.path("path").asText());
-    restore.put("allow_non_restored_state", settings.allowNonRestoredState());
-    if (!found.path("written_by_flink").asBoolean()) {
-      return;
+    ProgramReply found = session.call(new ProgramRequest().locate(settings.getRestorePath()));
+    Restore restore = new Restore().allowNonRestoredState(settings.allowNonRestoredState());
+    if (!found.writtenByFlink()) {
+      return restore.path(found.path());
     }
     try {
-      FlinkSavepoint savepoint = FlinkSavepoint.load(found.path("path").asText(), userCode);
+      FlinkSavepoint savepoint = FlinkSavepoint.load(found.path(), userCode);
       savepoint.applyTo(graph, settings.allowNonRestoredState());
-      restore.put("path", savepoint.path()).put("flink_checkpoint_id", savepoint.checkpointId());
+      return restore.path(savepoint.path()).flinkCheckpointId(savepoint.checkpointId());
     } catch (IOException refused) {
       throw new WeirException(refused.getMessage());
     }

@@ -10,7 +10,6 @@ import java.time.ZoneOffset;
 import java.util.HexFormat;
 import java.util.Optional;
 import java.util.stream.Stream;
-import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.JsonNode;
 import org.apache.flink.table.api.DataTypes;
 import org.apache.flink.table.types.DataType;
 import org.apache.flink.table.types.logical.LogicalType;
@@ -23,16 +22,15 @@ import org.apache.flink.table.types.logical.utils.LogicalTypeChecks;
 import org.apache.flink.table.types.logical.utils.LogicalTypeDuplicator;
 import org.apache.flink.table.types.logical.utils.LogicalTypeUtils;
 import weir.host.arrow.SqlTypes;
+import weir.host.bridge.Messages.JavaArgument;
 import weir.host.library.RuntimeLibrary;
 
-/** A JavaArgument of {@code python.proto}. The literal is null if there is none. */
+/** An argument of a call. The literal is null if there is none. */
 record Argument(LogicalType type, String literal, boolean isNull) {
-  static Argument of(JsonNode json) {
-    LogicalType type = SqlTypes.parse(json.path("type").asText());
+  static Argument of(JavaArgument message) {
+    LogicalType type = SqlTypes.parse(message.type());
     return new Argument(
-        type,
-        json.path("literal").textValue(),
-        json.path("is_null").asBoolean() || type.is(LogicalTypeRoot.NULL));
+        type, message.literal().orElse(null), message.isNull() || type.is(LogicalTypeRoot.NULL));
   }
 
   Argument assumingNotNull() {

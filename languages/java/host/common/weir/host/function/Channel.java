@@ -15,8 +15,6 @@ import java.nio.charset.StandardCharsets;
  * Frames on the socket that is this JVM's standard input ({@code protocol.rs} in the task manager).
  */
 public final class Channel {
-  static final int VERSION = 1;
-
   public static final byte SETUP = 'S';
   public static final byte BATCH = 'B';
   public static final byte ERROR = 'E';
@@ -57,7 +55,7 @@ public final class Channel {
     send(tag, text.getBytes(StandardCharsets.UTF_8));
   }
 
-  synchronized void send(byte tag, byte[] payload) {
+  public synchronized void send(byte tag, byte[] payload) {
     try {
       output.writeByte(tag);
       output.writeLong(Long.reverseBytes(payload.length));

@@ -2,25 +2,24 @@ package weir.host.function;
 
 import java.io.IOException;
 import java.lang.reflect.Field;
-import java.util.Base64;
 import java.util.Optional;
-import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.JsonNode;
 import org.apache.flink.table.api.ValidationException;
 import org.apache.flink.table.functions.UserDefinedFunction;
 import org.apache.flink.table.functions.UserDefinedFunctionHelper;
 import org.apache.flink.util.InstantiationUtil;
+import weir.host.bridge.Messages.JavaCall;
 
 /** Creates the function object of a JavaCall. */
 final class Instances {
   private Instances() {}
 
-  static UserDefinedFunction create(JsonNode call, ClassLoader loader)
+  static UserDefinedFunction create(JavaCall call, ClassLoader loader)
       throws IOException, ReflectiveOperationException {
-    byte[] serialized = Base64.getDecoder().decode(call.path("instance").asText(""));
+    byte[] serialized = call.instance();
     if (serialized.length > 0) {
       return InstantiationUtil.deserializeObject(serialized, loader);
     }
-    String name = call.path("class_name").asText();
+    String name = call.className();
     Class<?> type = find(name, loader).orElseThrow(() -> missing(name, loader));
     if (!UserDefinedFunction.class.isAssignableFrom(type)) {
       // The class with the name of a Scala object only forwards to that object.

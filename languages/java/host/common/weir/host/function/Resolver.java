@@ -12,9 +12,6 @@ import java.util.stream.IntStream;
 import org.apache.flink.api.common.serialization.SerializerConfig;
 import org.apache.flink.configuration.Configuration;
 import org.apache.flink.configuration.ReadableConfig;
-import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.JsonNode;
-import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.JsonNodeFactory;
-import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.ObjectNode;
 import org.apache.flink.table.api.TableException;
 import org.apache.flink.table.api.ValidationException;
 import org.apache.flink.table.catalog.DataTypeFactory;
@@ -33,6 +30,8 @@ import org.apache.flink.table.types.logical.StructuredType;
 import org.apache.flink.table.types.utils.DataTypeUtils;
 import org.apache.flink.util.ExceptionUtils;
 import weir.host.arrow.SqlTypes;
+import weir.host.bridge.Messages.JavaAnswer;
+import weir.host.bridge.Messages.JavaCall;
 import weir.host.library.NeedsFlink;
 
 /**
@@ -47,27 +46,26 @@ public final class Resolver {
     this.settings = settings;
   }
 
-  /** The JavaAnswer to a JavaCall. */
-  public ObjectNode describe(JsonNode call) {
-    ObjectNode answer = JsonNodeFactory.instance.objectNode();
+  public JavaAnswer describe(JavaCall call) {
+    JavaAnswer answer = new JavaAnswer();
     try {
       UserDefinedFunction function = load(call);
       List<Argument> given = arguments(call);
       Signature signature = resolve(function, given);
       checkOverloads(function, given, signature);
-      return answer.set("signature", signature.toJson());
+      return answer.signature(signature.describe());
     } catch (Exception | LinkageError thrown) {
       return ExceptionUtils.findThrowable(thrown, NeedsFlink.class)
-          .map(reason -> answer.put("needs_flink", reason.getMessage()))
-          .orElseGet(() -> answer.put("mistake", Traces.summarize(thrown)));
+          .map(reason -> answer.needsFlink(reason.getMessage()))
+          .orElseGet(() -> answer.mistake(Traces.summarize(thrown)));
     }
   }
 
-  Signature resolve(JsonNode call) throws IOException, ReflectiveOperationException {
+  Signature resolve(JavaCall call) throws IOException, ReflectiveOperationException {
     return resolve(load(call), arguments(call));
   }
 
-  private UserDefinedFunction load(JsonNode call) throws IOException, ReflectiveOperationException {
+  private UserDefinedFunction load(JavaCall call) throws IOException, ReflectiveOperationException {
     UserDefinedFunction function = Instances.create(call, loader);
     checkKind(function);
     if (readsProperties(function.getClass())) {
@@ -77,10 +75,8 @@ public final class Resolver {
     return function;
   }
 
-  private static List<Argument> arguments(JsonNode call) {
-    List<Argument> given = new ArrayList<>();
-    call.path("arguments").forEach(argument -> given.add(Argument.of(argument)));
-    return given;
+  private static List<Argument> arguments(JavaCall call) {
+    return call.arguments().stream().map(Argument::of).toList();
   }
 
   private Signature resolve(UserDefinedFunction function, List<Argument> given)

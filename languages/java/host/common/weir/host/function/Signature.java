@@ -1,8 +1,6 @@
 package weir.host.function;
 
 import java.util.List;
-import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.JsonNodeFactory;
-import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.ObjectNode;
 import org.apache.flink.table.functions.TableFunction;
 import org.apache.flink.table.functions.UserDefinedFunction;
 import org.apache.flink.table.types.DataType;
@@ -13,6 +11,7 @@ import org.apache.flink.table.types.logical.RowType.RowField;
 import org.apache.flink.table.types.logical.utils.LogicalTypeChecks;
 import org.apache.flink.table.types.logical.utils.LogicalTypeUtils;
 import weir.host.arrow.SqlTypes;
+import weir.host.bridge.Messages.JavaSignature;
 
 /**
  * A resolved call. {@code parameters} and {@code result} have the classes that {@code eval} uses,
@@ -50,12 +49,11 @@ record Signature(
         : new RowType(List.of(new RowField("EXPR$0", type)));
   }
 
-  /** A JavaSignature of {@code java.proto}. */
-  ObjectNode toJson() {
-    ObjectNode json = JsonNodeFactory.instance.objectNode();
-    argumentTypes.stream().map(SqlTypes::text).forEach(json.putArray("argument_types")::add);
-    return json.put("is_table_function", isTable())
-        .put("result_type", SqlTypes.text(resultType()))
-        .put("non_deterministic", !isDeterministic);
+  JavaSignature describe() {
+    return new JavaSignature()
+        .isTableFunction(isTable())
+        .argumentTypes(argumentTypes.stream().map(SqlTypes::text).toList())
+        .resultType(SqlTypes.text(resultType()))
+        .nonDeterministic(!isDeterministic);
   }
 }

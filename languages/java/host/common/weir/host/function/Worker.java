@@ -1,8 +1,6 @@
 package weir.host.function;
 
-import java.io.IOException;
 import java.util.ArrayDeque;
-import java.util.ArrayList;
 import java.util.Deque;
 import java.util.HashMap;
 import java.util.List;
@@ -13,12 +11,11 @@ import org.apache.flink.api.common.functions.util.RuntimeUDFContext;
 import org.apache.flink.configuration.Configuration;
 import org.apache.flink.configuration.PipelineOptions;
 import org.apache.flink.metrics.groups.UnregisteredMetricsGroup;
-import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.JsonNode;
-import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.ObjectMapper;
 import org.apache.flink.table.functions.FunctionContext;
 import org.apache.flink.table.functions.UserDefinedFunction;
 import org.apache.flink.util.InstantiationUtil;
 import weir.host.arrow.ArrowReader;
+import weir.host.bridge.Messages.FunctionSetup;
 import weir.host.library.RuntimeLibrary;
 import weir.host.library.UserClassLoaders;
 
@@ -28,8 +25,8 @@ import weir.host.library.UserClassLoaders;
  */
 public final class Worker {
   private final Channel channel;
-  private final JsonNode setup;
-  private final Map<String, String> settings = new HashMap<>();
+  private final FunctionSetup setup;
+  private final Map<String, String> settings;
   private final ClassLoader loader;
 
   /** As in Flink, the calls of an operator share equal function objects. */
@@ -37,18 +34,12 @@ public final class Worker {
 
   private final Deque<Call> opened = new ArrayDeque<>();
 
-  private Worker(Channel channel) throws IOException {
+  private Worker(Channel channel) {
     this.channel = channel;
-    setup = new ObjectMapper().readTree(channel.receive(Channel.SETUP));
-    if (setup.path("protocol").asInt() != Channel.VERSION) {
-      throw new IllegalStateException("Weir's Java classes do not match the task manager");
-    }
-    JsonNode given = setup.path("context").path("settings");
-    given.fieldNames().forEachRemaining(key -> settings.put(key, given.get(key).asText()));
-    List<String> paths = new ArrayList<>();
-    setup.path("paths").forEach(path -> paths.add(path.asText()));
+    setup = new FunctionSetup(channel.receive(Channel.SETUP));
+    settings = setup.settings();
     RuntimeLibrary.initializeFileSystems(Configuration.fromMap(settings));
-    loader = UserClassLoaders.ofPaths(paths, Configuration.fromMap(settings));
+    loader = UserClassLoaders.ofPaths(setup.jarPaths(), Configuration.fromMap(settings));
     Thread.currentThread().setContextClassLoader(loader);
   }
 
@@ -69,17 +60,16 @@ public final class Worker {
   }
 
   private void serve() {
-    List<CallSpec> specs = new ArrayList<>();
-    setup.path("calls").forEach(call -> specs.add(CallSpec.of(call)));
+    List<CallSpec> specs = setup.calls().stream().map(CallSpec::of).toList();
     List<Call> calls = specs.stream().map(this::load).toList();
     var input = new ArrowReader(CallSpec.inputType(specs), false);
-    var failed = new FailedRows(setup.path("dead_letters").asBoolean());
+    var failed = new FailedRows(setup.deadLetters());
     var progress = new Progress(channel);
     Evaluation evaluation =
         specs.get(0).isTable()
             ? TableEvaluation.attach(calls.get(0), failed, channel, progress)
             : new ScalarEvaluation(calls, failed);
-    FunctionContext context = context(setup.path("context"));
+    FunctionContext context = context();
     calls.forEach(call -> open(call, context));
     channel.send(Channel.READY, "");
     while (true) {
@@ -109,21 +99,20 @@ public final class Worker {
     }
   }
 
-  private FunctionContext context(JsonNode subtask) {
+  private FunctionContext context() {
     Configuration parameters = Configuration.fromMap(settings);
     parameters
         .getOptional(PipelineOptions.GLOBAL_JOB_PARAMETERS)
         .ifPresent(entries -> entries.forEach(parameters::setString));
     var execution = new ExecutionConfig();
     execution.setGlobalJobParameters(parameters);
-    int parallelism = subtask.path("parallelism").asInt();
     var task =
         new TaskInfoImpl(
-            subtask.path("task_name").asText(),
-            Math.max(parallelism, subtask.path("max_parallelism").asInt()),
-            subtask.path("subtask_index").asInt(),
-            parallelism,
-            subtask.path("attempt").asInt());
+            setup.taskName(),
+            Math.max(setup.parallelism(), setup.maxParallelism()),
+            setup.subtaskIndex(),
+            setup.parallelism(),
+            (int) setup.attempt());
     var metrics = UnregisteredMetricsGroup.createOperatorMetricGroup();
     return new FunctionContext(
         new RuntimeUDFContext(task, loader, execution, Map.of(), Map.of(), metrics));

@@ -8,11 +8,11 @@ import java.util.ArrayList;
 import java.util.Collection;
 import java.util.List;
 import org.apache.flink.configuration.Configuration;
-import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.JsonNode;
-import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.ObjectMapper;
-import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.JsonNodeFactory;
-import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.ObjectNode;
 import org.apache.flink.util.FileUtils;
+import weir.host.bridge.Messages.Databases;
+import weir.host.bridge.Messages.JavaAnswer;
+import weir.host.bridge.Messages.Question;
+import weir.host.bridge.Messages.ResolvedTable;
 import weir.host.cdc.CdcChecks;
 import weir.host.cdc.CdcSource;
 import weir.host.client.UserCode;
@@ -25,10 +25,7 @@ import weir.host.library.UserClassLoaders;
 import weir.host.runtime.Plan;
 import weir.host.table.JarTables;
 
-/**
- * Answers the planner's questions about jars until the socket closes. A question is a JavaQuestion
- * of {@code java.proto} as JSON, with the local jar files in {@code paths}.
- */
+/** Answers the planner's questions about jars until the socket closes. */
 public final class Main {
   private List<String> paths;
   private URLClassLoader loader;
@@ -40,42 +37,40 @@ public final class Main {
   }
 
   private void serve(Channel channel) {
-    var json = new ObjectMapper();
     while (true) {
       byte[] question = channel.receive(Channel.SETUP);
       try {
-        ObjectNode answer = answer(json.readTree(question));
-        channel.send(Channel.BATCH, answer.put("flink_version", RuntimeLibrary.line()).toString());
+        JavaAnswer answer = answer(new Question(question));
+        channel.send(Channel.BATCH, answer.flinkVersion(RuntimeLibrary.line()).encode());
       } catch (Throwable unexpected) {
         channel.send(Channel.ERROR, Traces.explain(unexpected));
       }
     }
   }
 
-  private ObjectNode answer(JsonNode question) throws Exception {
-    List<String> wanted = new ArrayList<>();
-    question.path("paths").forEach(path -> wanted.add(path.asText()));
-    if (question.hasNonNull("plan")) {
-      return inspectProgram(question, wanted);
+  private JavaAnswer answer(Question question) throws Exception {
+    Databases databases = question.databases();
+    if (databases.planPath().isPresent()) {
+      return inspectProgram(databases, question.jarPaths());
     }
-    useJars(wanted);
-    if (question.hasNonNull("call")) {
-      return new Resolver(loader, new Configuration()).describe(question.get("call"));
+    useJars(question.jarPaths());
+    if (question.subject() == Question.Subject.CALL) {
+      return new Resolver(loader, new Configuration()).describe(question.call());
     }
     RuntimeLibrary.initializeFileSystems(new Configuration());
-    if (question.hasNonNull("table")) {
-      return JarTables.describe(question.get("table"), loader);
+    if (question.subject() == Question.Subject.TABLE) {
+      return JarTables.describe(question.table(), loader);
     }
     List<CdcSource> sources = new ArrayList<>();
-    for (JsonNode table : question.required("cdc_tables")) {
+    for (ResolvedTable table : databases.tables()) {
       sources.addAll(CdcSource.all(JarTables.graph(table, loader), loader).values());
     }
-    return inspectDatabases(sources, question);
+    return inspectDatabases(sources, databases);
   }
 
-  private static ObjectNode inspectProgram(JsonNode question, List<String> jars)
+  private static JavaAnswer inspectProgram(Databases question, List<String> jars)
       throws IOException {
-    byte[] plan = Files.readAllBytes(Path.of(question.get("plan").asText()));
+    byte[] plan = Files.readAllBytes(Path.of(question.planPath().orElseThrow()));
     Path scratch = Files.createTempDirectory("weir-classes-");
     try (URLClassLoader code =
         UserCode.classLoader(
@@ -87,11 +82,8 @@ public final class Main {
     }
   }
 
-  private static ObjectNode inspectDatabases(Collection<CdcSource> sources, JsonNode question) {
-    ObjectNode answer = JsonNodeFactory.instance.objectNode();
-    boolean dropsSlots = question.path("drop_replication_slots").asBoolean();
-    CdcChecks.answer(sources, dropsSlots, answer.putObject("databases").putArray("connections"));
-    return answer;
+  private static JavaAnswer inspectDatabases(Collection<CdcSource> sources, Databases question) {
+    return new JavaAnswer().databases(CdcChecks.answer(sources, question.dropReplicationSlots()));
   }
 
   private void useJars(List<String> wanted) {

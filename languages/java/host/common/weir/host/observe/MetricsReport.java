@@ -1,13 +1,13 @@
 package weir.host.observe;
 
+import java.util.ArrayList;
 import java.util.List;
 import org.apache.flink.metrics.Histogram;
 import org.apache.flink.metrics.HistogramStatistics;
-import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.ArrayNode;
-import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.ObjectNode;
-import weir.host.bridge.Frame;
+import weir.host.bridge.Messages.MetricSample;
+import weir.host.bridge.Messages.MetricSamples;
 
-/** The current values of metrics, as the message that {@code worker/flink_metrics.rs} reads. */
+/** The current values of metrics, for {@code worker/flink_metrics.rs}. */
 final class MetricsReport {
   /** Those of Flink's Prometheus reporter. */
   private static final double[] QUANTILES = {0.5, 0.75, 0.95, 0.98, 0.99, 0.999};
@@ -15,23 +15,22 @@ final class MetricsReport {
   private static final String TASK_SCOPE = "taskmanager_job_task";
   private static final String OPERATOR_SCOPE = TASK_SCOPE + "_operator";
 
-  private final ObjectNode message = Frame.header("metrics");
-  private final ArrayNode samples = message.putArray("samples");
+  private final List<MetricSample> samples = new ArrayList<>();
 
   private MetricsReport() {}
 
   /** Stops at about {@code limit} samples, and then sets {@code truncated}. */
-  static ObjectNode of(List<Registered> metrics, int limit) {
+  static MetricSamples of(List<Registered> metrics, int limit) {
     MetricsReport report = new MetricsReport();
     for (Registered metric : metrics) {
       if (report.samples.size() >= limit) {
-        return report.message.put("truncated", true);
+        return new MetricSamples().samples(report.samples).truncated(true);
       }
       if (isExported(metric)) {
         report.add(metric);
       }
     }
-    return report.message;
+    return new MetricSamples().samples(report.samples);
   }
 
   /** Flink's task metrics describe its network stack. Weir exports its own for each subtask. */
@@ -50,7 +49,7 @@ final class MetricsReport {
       for (double quantile : QUANTILES) {
         double value = statistics.getQuantile(quantile);
         if (Double.isFinite(value)) {
-          sample(metric, "", value).put("quantile", Double.toString(quantile));
+          sample(metric, "", value).quantile(Double.toString(quantile));
         }
       }
     } catch (RuntimeException | LinkageError ignored) {
@@ -58,11 +57,9 @@ final class MetricsReport {
     }
   }
 
-  private ObjectNode sample(Registered metric, String suffix, double value) {
-    ObjectNode sample = samples.addObject();
-    sample.put("name", metric.scope() + "_" + metric.name() + suffix).put("value", value);
-    ObjectNode variables = sample.putObject("variables");
-    metric.variables().forEach((key, text) -> variables.put(key, String.valueOf(text)));
+  private MetricSample sample(Registered metric, String suffix, double value) {
+    MetricSample sample = new MetricSample().name(metric.scope() + "_" + metric.name() + suffix);
+    samples.add(sample.value(value).variables(metric.variables()));
     return sample;
   }
 }

@@ -2,11 +2,10 @@ package weir.host.observe;
 
 import java.lang.management.ManagementFactory;
 import java.lang.management.ThreadInfo;
-import java.nio.charset.StandardCharsets;
 import java.util.Arrays;
 import java.util.Comparator;
 import weir.host.bridge.Endpoint;
-import weir.host.bridge.Frame;
+import weir.host.bridge.Messages.Stacks;
 
 /** Sends the stacks of all threads. It takes no lock that user code can hold. */
 public final class ThreadDump {
@@ -28,8 +27,7 @@ public final class ThreadDump {
       }
       describe(thread, text);
     }
-    byte[] payload = text.toString().getBytes(StandardCharsets.UTF_8);
-    new Endpoint(endpoint).call(Frame.header("stacks"), payload);
+    new Endpoint(endpoint).call(new Stacks().text(text.toString()));
   }
 
   /** {@link ThreadInfo#toString} stops after eight frames. */

@@ -5,8 +5,10 @@ import java.util.List;
 import java.util.Optional;
 import java.util.stream.Collectors;
 import org.apache.flink.runtime.metrics.util.MetricUtils;
+import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.JsonNodeFactory;
 import weir.host.bridge.Endpoint;
 import weir.host.bridge.Frame;
+import weir.host.bridge.Messages.CollectMetrics;
 
 /** Runs for the life of a worker process. It reports metrics, and who calls {@code System.exit}. */
 public final class WorkerObserver {
@@ -20,12 +22,12 @@ public final class WorkerObserver {
     MetricUtils.instantiateStatusMetrics(TaskMetrics.root(Registry.open()).addGroup("Status"));
     Endpoint endpoint = new Endpoint(handle);
     for (Frame request = endpoint.next(); request != null; request = endpoint.next()) {
-      int limit = request.header().path("limit").asInt();
+      int limit = new CollectMetrics(request.message()).limit();
       endpoint.call(MetricsReport.of(Registry.everything(), limit));
     }
   }
 
-  /** The task manager turns a line with {@code cause} into the job's failure message. */
+  /** The task manager turns a log line with {@code cause} into the job's failure message. */
   private static void reportExit() {
     Thread.getAllStackTraces().values().stream()
         .flatMap(stack -> exitCallers(stack).stream())
@@ -34,7 +36,8 @@ public final class WorkerObserver {
             callers ->
                 System.err.println(
                     "\n"
-                        + Frame.header("exit")
+                        + JsonNodeFactory.instance
+                            .objectNode()
                             .put("cause", "exit")
                             .put("message", "the program called System.exit()" + callers)));
   }

@@ -3,6 +3,7 @@ package weir.host.python;
 import java.io.IOException;
 import java.lang.reflect.Field;
 import java.net.InetAddress;
+import java.net.InetSocketAddress;
 import java.net.ServerSocket;
 import java.net.Socket;
 import java.nio.file.Files;
@@ -35,10 +36,10 @@ final class OwnUserSockets extends ServerSocketFactory {
       public Socket accept() throws IOException {
         while (true) {
           Socket socket = super.accept();
-          for (int attempt = 0; attempt < ATTEMPTS; attempt++) {
-            if (isOwn(socket)) {
-              return socket;
-            }
+          if (isOwn(
+              (InetSocketAddress) socket.getRemoteSocketAddress(),
+              (InetSocketAddress) socket.getLocalSocketAddress())) {
+            return socket;
           }
           socket.close();
         }
@@ -62,9 +63,20 @@ final class OwnUserSockets extends ServerSocketFactory {
     return new ServerSocket(port, backlog, address);
   }
 
-  private static boolean isOwn(Socket socket) throws IOException {
-    String local = ":%04X".formatted(socket.getPort());
-    String remote = ":%04X".formatted(socket.getLocalPort());
+  /** Whether this user has opened the connection, on this machine. */
+  static boolean isOwn(InetSocketAddress client, InetSocketAddress server) throws IOException {
+    for (int attempt = 0; attempt < ATTEMPTS; attempt++) {
+      if (isListedAsOwn(client, server)) {
+        return true;
+      }
+    }
+    return false;
+  }
+
+  private static boolean isListedAsOwn(InetSocketAddress client, InetSocketAddress server)
+      throws IOException {
+    String local = ":%04X".formatted(client.getPort());
+    String remote = ":%04X".formatted(server.getPort());
     List<String> users = new ArrayList<>();
     for (Path table : List.of(Path.of("/proc/net/tcp"), Path.of("/proc/net/tcp6"))) {
       for (String line : Files.exists(table) ? Files.readAllLines(table) : List.<String>of()) {
@@ -77,7 +89,7 @@ final class OwnUserSockets extends ServerSocketFactory {
       }
     }
     int ownUser = (Integer) Files.getAttribute(Path.of("/proc/self"), "unix:uid");
-    return socket.getInetAddress().equals(socket.getLocalAddress())
+    return client.getAddress().equals(server.getAddress())
         && !users.isEmpty()
         && users.stream().allMatch(Integer.toUnsignedString(ownUser)::equals);
   }

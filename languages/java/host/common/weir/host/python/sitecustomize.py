@@ -94,3 +94,5 @@ _run_hidden_module()
 if "PYFLINK_GATEWAY_PORT" in os.environ and os.environ.setdefault("WEIR_PYFLINK_DRIVER", str(os.getpid())) == str(os.getpid()):
     sys.excepthook = _report
     _guard_callbacks()
+    # With `execution.target` at `local`, PyFlink would otherwise open a port on which anyone can start a worker in this process.
+    os.environ["_python_worker_execution_mode"] = "process"

@@ -2,6 +2,7 @@ package weir.host.runtime;
 
 import java.io.IOException;
 import java.nio.file.Files;
+import java.nio.file.Path;
 import java.util.HashMap;
 import java.util.HashSet;
 import java.util.List;
@@ -18,6 +19,9 @@ import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import weir.host.bridge.Endpoint;
 import weir.host.bridge.Frame;
+import weir.host.bridge.Messages.Report;
+import weir.host.bridge.Messages.Response;
+import weir.host.bridge.Messages.ToAttempt;
 import weir.host.cdc.CdcChecks;
 import weir.host.cdc.CdcMonitor;
 import weir.host.runtime.coordination.Master;
@@ -29,8 +33,6 @@ import weir.host.runtime.job.Threads;
 import weir.host.runtime.job.UserLoader;
 import weir.host.runtime.job.Vertex;
 import weir.host.runtime.protocol.AttemptSpec;
-import weir.host.runtime.protocol.Messages.FromAttempt;
-import weir.host.runtime.protocol.Messages.ToAttempt;
 import weir.host.runtime.protocol.Reports;
 import weir.host.runtime.task.Subtask;
 
@@ -65,9 +67,9 @@ final class Attempt implements Runnable {
     boolean open = open();
     for (Frame frame = endpoint.next(); frame != null; frame = endpoint.next()) {
       try {
-        ToAttempt message = ToAttempt.of(frame.header());
-        if (message instanceof ToAttempt.Close close) {
-          startClosing(close.finished());
+        ToAttempt message = new ToAttempt(frame.message());
+        if (message.finish() || message.cancel()) {
+          startClosing(message.finish());
         } else if (open) {
           handle(message, frame.payloads());
         }
@@ -138,7 +140,7 @@ final class Attempt implements Runnable {
       loader = loaders.acquire(spec, new Configuration());
       return ConnectorPlan.obtain(spec, loader.asClassLoader());
     }
-    byte[] plan = Files.readAllBytes(spec.plan());
+    byte[] plan = Files.readAllBytes(Path.of(spec.planPath().orElseThrow()));
     loan = LocalJobs.find(plan);
     loan.flatMap(local -> local.takeFailure(spec.jobId()))
         .ifPresent(cause -> LOG.warn("The previous attempt has failed", cause));
@@ -150,18 +152,13 @@ final class Attempt implements Runnable {
   }
 
   private void handle(ToAttempt message, List<byte[]> payloads) throws Exception {
-    if (message instanceof ToAttempt.Trigger trigger) {
-      master.checkpoint(trigger.checkpoint());
-    } else if (message instanceof ToAttempt.Completed completed) {
-      master.completed(completed.checkpoint());
-    } else if (message instanceof ToAttempt.Aborted aborted) {
-      master.aborted(aborted.checkpoint());
-    } else if (message instanceof ToAttempt.Message sent) {
-      receive(sent.from(), peers.decode(payloads.get(0)));
-    } else if (message instanceof ToAttempt.Request request) {
-      answerClient(request.id(), payloads.get(0));
-    } else {
-      throw new IllegalStateException("Unexpected message " + message);
+    switch (message.kind()) {
+      case TRIGGER -> master.checkpoint(message.trigger());
+      case COMPLETED -> master.completed(message.completed());
+      case ABORTED -> master.aborted(message.aborted());
+      case MESSAGE_FROM -> receive(message.messageFrom(), peers.decode(payloads.get(0)));
+      case REQUEST -> answerClient(message.request(), payloads.get(0));
+      default -> throw new IllegalStateException("Unexpected message " + message.kind());
     }
   }
 
@@ -197,11 +194,12 @@ final class Attempt implements Runnable {
         .thenApply(FunctionUtils.uncheckedFunction(InstantiationUtil::serializeObject))
         .whenComplete(
             (bytes, cause) -> {
-              FromAttempt.Reply reply = new FromAttempt.Reply(id);
+              Response response = new Response().id(id);
               if (cause == null) {
-                Reports.send(endpoint, reply, bytes);
+                Reports.send(endpoint, new Report().response(response), bytes);
               } else {
-                Reports.send(endpoint, reply.error(Reports.summary(cause)));
+                Reports.send(
+                    endpoint, new Report().response(response.error(Reports.summary(cause))));
               }
             });
   }
@@ -233,7 +231,7 @@ final class Attempt implements Runnable {
       Reports.failure(endpoint, cause, false);
     }
     release(finished);
-    Reports.send(endpoint, new FromAttempt.Closed());
+    Reports.send(endpoint, new Report().closed(true));
   }
 
   private void release(boolean finished) {

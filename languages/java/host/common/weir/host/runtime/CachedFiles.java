@@ -1,5 +1,6 @@
 package weir.host.runtime;
 
+import java.io.File;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.util.HashMap;
@@ -49,10 +50,10 @@ final class CachedFiles {
       return new Path(entry.filePath);
     }
     String hash = entry.filePath.substring(Plan.ARTIFACT_PREFIX.length());
-    java.nio.file.Path file = spec.files().get(hash);
+    String file = spec.filePaths().get(hash);
     if (file == null) {
       throw new IOException("The job has no artifact with the hash " + hash);
     }
-    return Path.fromLocalFile(file.toFile());
+    return Path.fromLocalFile(new File(file));
   }
 }

@@ -7,12 +7,10 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import org.apache.flink.configuration.Configuration;
-import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.JsonNode;
-import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.ObjectMapper;
 import weir.host.bridge.Frame;
+import weir.host.bridge.Messages.Report;
+import weir.host.bridge.Messages.ToAttempt;
 import weir.host.runtime.protocol.AttemptSpec;
-import weir.host.runtime.protocol.Messages.FromAttempt;
-import weir.host.runtime.protocol.Messages.ToAttempt;
 import weir.host.table.JarTables;
 
 /**
@@ -31,11 +29,10 @@ final class ConnectorPlan {
       return receive(spec);
     }
     JobLoader.initializeFileSystems(spec, new Configuration());
-    JsonNode jars = new ObjectMapper().readTree(spec.jarTables());
-    byte[] plan = JarTables.translate(jars, settings(spec), loader);
+    byte[] plan = JarTables.translate(spec.jarTables(), settings(spec), loader);
     for (int jvm : Set.copyOf(spec.slots())) {
       if (jvm != spec.jvm()) {
-        spec.endpoint().call(new FromAttempt.Send(jvm).json(), plan);
+        spec.endpoint().call(new Report().sendTo(jvm), plan);
       }
     }
     return Optional.of(plan);
@@ -44,9 +41,13 @@ final class ConnectorPlan {
   /** Only the JVM with slot 0 writes to this one, and the plan is its first message. */
   private static Optional<byte[]> receive(AttemptSpec spec) {
     Frame frame = spec.endpoint().next();
-    return frame == null || ToAttempt.of(frame.header()) instanceof ToAttempt.Close
-        ? Optional.empty()
-        : Optional.of(frame.payloads().get(0));
+    if (frame == null) {
+      return Optional.empty();
+    }
+    return switch (new ToAttempt(frame.message()).kind()) {
+      case FINISH, CANCEL -> Optional.empty();
+      default -> Optional.of(frame.payloads().get(0));
+    };
   }
 
   private static Map<String, String> settings(AttemptSpec spec) {

@@ -4,7 +4,6 @@ import weir.host.bridge.Endpoint;
 import weir.host.bridge.Frame;
 import weir.host.runtime.job.Threads;
 import weir.host.runtime.protocol.AttemptSpec;
-import weir.host.runtime.protocol.Messages.ToRuntime;
 
 /** The entry point that a task manager calls to run Flink's operators in this JVM. */
 public final class HostedRuntime {
@@ -15,7 +14,7 @@ public final class HostedRuntime {
     Endpoint process = new Endpoint(endpoint);
     UserLoaders loaders = new UserLoaders();
     for (Frame frame = process.next(); frame != null; frame = process.next()) {
-      AttemptSpec spec = new AttemptSpec((ToRuntime.Open) ToRuntime.of(frame.header()));
+      AttemptSpec spec = new AttemptSpec(frame.message());
       Threads.start("Weir " + spec, new Attempt(spec, loaders));
     }
   }

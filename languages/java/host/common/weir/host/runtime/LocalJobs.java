@@ -8,8 +8,8 @@ import java.util.Optional;
 import java.util.concurrent.ConcurrentHashMap;
 
 /**
- * Connects a job with its main() when both run in one JVM, as with {@code weir run --local}. They
- * then share classes and static fields, as they do on Flink's MiniCluster.
+ * Connects a job with its main() when both run in one JVM, as with {@code weir job run --local}.
+ * They then share classes and static fields, as they do on Flink's MiniCluster.
  */
 public final class LocalJobs {
   private static final Map<ByteBuffer, Loan> LOANS = new ConcurrentHashMap<>();

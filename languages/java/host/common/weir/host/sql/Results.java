@@ -2,19 +2,22 @@ package weir.host.sql;
 
 import java.nio.charset.StandardCharsets;
 import java.util.Iterator;
+import java.util.List;
 import java.util.Map;
 import java.util.function.Function;
 import org.apache.flink.formats.common.TimestampFormat;
 import org.apache.flink.formats.json.JsonFormatOptions.MapNullKeyMode;
 import org.apache.flink.formats.json.JsonRowDataSerializationSchema;
-import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.JsonNode;
-import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.ArrayNode;
-import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.ObjectNode;
 import org.apache.flink.table.api.internal.TableResultInternal;
 import org.apache.flink.table.data.RowData;
 import org.apache.flink.table.types.logical.RowType;
 import weir.host.bridge.Endpoint;
-import weir.host.bridge.Frame;
+import weir.host.bridge.Messages.SqlCell;
+import weir.host.bridge.Messages.SqlOutput;
+import weir.host.bridge.Messages.SqlPrinted;
+import weir.host.bridge.Messages.SqlQuery;
+import weir.host.bridge.Messages.SqlRow;
+import weir.host.bridge.Messages.SqlTable;
 import weir.host.client.WeirException;
 
 /** Sends results to {@code cli/src/develop/sql/hosted/output.rs}, which prints them. */
@@ -26,60 +29,51 @@ final class Results {
   }
 
   void query(TableResultInternal result, boolean bounded) throws Exception {
-    boolean json = send(header("begin", result).put("bounded", bounded)).path("json").asBoolean();
+    var query = new SqlQuery().columns(result.getResolvedSchema().getColumnNames());
+    boolean json = send(new SqlOutput().begin(query.bounded(bounded))).wantsJson();
     Function<RowData, String[]> encode = json ? asJson(result) : row -> asTexts(result, row);
     // The iterator closes itself at the end. After an error, the command cancels the job.
     for (Iterator<RowData> rows = result.collectInternal(); rows.hasNext(); ) {
       RowData row = rows.next();
-      ObjectNode message = Frame.header("row").put("kind", row.getRowKind().toByteValue());
-      addAll(message.putArray("cells"), encode.apply(row));
-      send(message);
+      send(new SqlOutput().row(row(encode.apply(row)).kind(row.getRowKind().toByteValue())));
     }
-    send(Frame.header("end"));
+    send(new SqlOutput().end(true));
   }
 
   void table(TableResultInternal result) {
-    ObjectNode message = header("table", result);
-    ArrayNode rows = message.putArray("rows");
-    result.collectInternal().forEachRemaining(row -> addAll(rows.addArray(), asTexts(result, row)));
-    send(message);
+    SqlTable table = new SqlTable().columns(result.getResolvedSchema().getColumnNames());
+    result.collectInternal().forEachRemaining(row -> table.addToRows(row(asTexts(result, row))));
+    send(new SqlOutput().table(table));
   }
 
   void plan(TableResultInternal result) {
-    send(Frame.header("plan").put("text", result.collectInternal().next().getString(0).toString()));
+    send(new SqlOutput().plan(result.collectInternal().next().getString(0).toString()));
   }
 
   void settings(Map<String, String> settings) {
-    ObjectNode message = Frame.header("table");
-    message.putArray("columns").add("key").add("value");
-    ArrayNode rows = message.putArray("rows");
-    settings.forEach(
-        (key, value) -> addAll(rows.addArray(), key, isSecret(key) ? "******" : value));
-    send(message);
+    SqlTable table = new SqlTable().columns(List.of("key", "value"));
+    settings.forEach((key, value) -> table.addToRows(row(key, isSecret(key) ? "******" : value)));
+    send(new SqlOutput().table(table));
   }
 
   private static boolean isSecret(String key) {
     return key.matches("(?i).*(password|secret|token|credential|jaas|api[-_]?key|access-key).*");
   }
 
-  private JsonNode send(ObjectNode message) {
-    JsonNode reply = output.call(message).header();
-    if (reply.path("failed").asBoolean()) {
+  private SqlPrinted send(SqlOutput message) {
+    SqlPrinted reply = new SqlPrinted(output.call(message).message());
+    if (reply.failed()) {
       throw new WeirException("cannot print the result");
     }
     return reply;
   }
 
-  private static ObjectNode header(String type, TableResultInternal result) {
-    ObjectNode header = Frame.header(type);
-    result.getResolvedSchema().getColumnNames().forEach(header.putArray("columns")::add);
-    return header;
-  }
-
-  private static void addAll(ArrayNode array, String... cells) {
+  private static SqlRow row(String... cells) {
+    SqlRow row = new SqlRow();
     for (String cell : cells) {
-      array.add(cell);
+      row.addToCells(new SqlCell().text(cell));
     }
+    return row;
   }
 
   private static String[] asTexts(TableResultInternal result, RowData row) {

@@ -1,12 +1,11 @@
 package weir.host.sql;
 
-import java.io.File;
 import java.io.IOException;
-import java.util.ArrayList;
+import java.nio.file.Files;
+import java.nio.file.Path;
 import java.util.List;
-import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.JsonNode;
-import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.ObjectMapper;
 import weir.host.bridge.Endpoint;
+import weir.host.bridge.Messages.SqlScript;
 
 /** The main class of a SQL script that runs on Flink's planner. */
 public final class SqlMain {
@@ -14,13 +13,9 @@ public final class SqlMain {
 
   /** The argument is the file that {@code cli/src/code/program/kinds/sql.rs} has written. */
   public static void main(String[] arguments) throws IOException {
-    JsonNode script = new ObjectMapper().readTree(new File(arguments[0]));
-    List<Statement> statements = new ArrayList<>();
-    script.path("statements").forEach(node -> statements.add(Statement.of(node)));
-    Results results =
-        script.hasNonNull("output")
-            ? new Results(new Endpoint(script.get("output").asLong()))
-            : null;
-    new Script(statements, script.path("single_job").asBoolean(), results).run();
+    SqlScript script = new SqlScript(Files.readAllBytes(Path.of(arguments[0])));
+    List<Statement> statements = script.statements().stream().map(Statement::of).toList();
+    Results results = script.outputHandle().map(Endpoint::new).map(Results::new).orElse(null);
+    new Script(statements, script.singleJob(), results).run();
   }
 }

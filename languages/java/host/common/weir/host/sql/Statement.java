@@ -1,21 +1,21 @@
 package weir.host.sql;
 
-import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.JsonNode;
+import weir.host.bridge.Messages.SqlStatement;
 import weir.host.client.WeirException;
 
 /**
- * A statement of a script, as {@code cli/src/code/program/kinds/sql.rs} describes it.
+ * A statement of a script.
  *
  * @param key the key of a SET statement, or else null
  */
 record Statement(String text, int line, int column, String key, String value) {
-  static Statement of(JsonNode node) {
+  static Statement of(SqlStatement message) {
     return new Statement(
-        node.path("text").asText(),
-        node.path("line").asInt(),
-        node.path("column").asInt(),
-        node.path("key").textValue(),
-        node.path("value").textValue());
+        message.text(),
+        message.line(),
+        message.column(),
+        message.key().orElse(null),
+        message.value().orElse(null));
   }
 
   /** The text at its place in the script, so that Flink's errors have the script's positions. */

@@ -21,6 +21,7 @@ import org.apache.flink.table.data.RowData;
 import org.apache.flink.table.runtime.typeutils.InternalTypeInfo;
 import org.apache.flink.table.types.logical.RowType;
 import org.apache.flink.table.utils.EncodingUtils;
+import weir.host.bridge.Messages.Changes;
 import weir.host.library.NeedsFlink;
 
 /** Plans a connector's sink, from the bridge on. */
@@ -32,12 +33,12 @@ final class Insert {
     RowType type = planner.bridgeType();
     DynamicTableSink sink = planner.createSink();
     ChangelogMode offered = table.hasUpdates() ? ChangelogMode.all() : ChangelogMode.insertOnly();
-    Description.Changes accepted = Description.Changes.of(sink.getChangelogMode(offered));
-    if (accepted == Description.Changes.CHANGES_INSERTS) {
+    Changes accepted = Topology.changesOf(sink.getChangelogMode(offered));
+    if (accepted == Changes.CHANGES_INSERTS) {
       // Weir's planner refuses the updates, and knows where they come from.
       offered = ChangelogMode.insertOnly();
     } else if (IcebergOptions.writesUpserts(table)) {
-      accepted = Description.Changes.CHANGES_UPSERTS;
+      accepted = Changes.CHANGES_UPSERTS;
     }
 
     Schema.Builder bridge = Schema.newBuilder();

@@ -2,11 +2,10 @@ package weir.host.table;
 
 import java.util.List;
 import java.util.Map;
-import java.util.TreeMap;
 import java.util.regex.Pattern;
-import java.util.stream.StreamSupport;
-import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.JsonNode;
 import org.apache.flink.table.catalog.ObjectIdentifier;
+import weir.host.bridge.Messages;
+import weir.host.bridge.Messages.ResolvedTable;
 
 /** The message of this name, with its secrets resolved and the keys of their options. */
 record JarTable(
@@ -24,18 +23,19 @@ record JarTable(
       Pattern.compile(
           "(?i)(password|secret|token|credential|authorization|(secret|access)[.-]?key)$");
 
-  static JarTable of(JsonNode json) {
-    List<String> path = texts(json.path("path"));
+  static JarTable of(ResolvedTable resolved) {
+    Messages.JarTable table = resolved.table();
+    List<String> path = table.path();
     return new JarTable(
         ObjectIdentifier.of(path.get(0), path.get(1), path.get(2)),
-        json.path("elements").asText(),
-        texts(json.path("partitioned_by")),
-        entries(json.path("options")),
-        texts(json.path("secret_options")),
-        json.path("is_sink").asBoolean(),
-        texts(json.path("columns")),
-        json.path("has_updates").asBoolean(),
-        entries(json.path("settings")));
+        table.elements(),
+        table.partitionedBy(),
+        table.options(),
+        resolved.secretOptions(),
+        table.isSink(),
+        table.columns(),
+        table.hasUpdates(),
+        table.settings());
   }
 
   JarTable withOptions(Map<String, String> other) {
@@ -74,15 +74,5 @@ record JarTable(
   @Override
   public String toString() {
     return path.asSummaryString();
-  }
-
-  private static List<String> texts(JsonNode array) {
-    return StreamSupport.stream(array.spliterator(), false).map(JsonNode::asText).toList();
-  }
-
-  private static Map<String, String> entries(JsonNode object) {
-    Map<String, String> entries = new TreeMap<>();
-    object.fieldNames().forEachRemaining(key -> entries.put(key, object.get(key).asText()));
-    return entries;
   }
 }

@@ -1,21 +1,24 @@
 package weir.host.table;
 
 import java.io.IOException;
+import java.util.ArrayList;
+import java.util.List;
 import java.util.Map;
 import java.util.ServiceConfigurationError;
 import org.apache.flink.configuration.CheckpointingOptions;
 import org.apache.flink.runtime.execution.SuppressRestartsException;
 import org.apache.flink.runtime.jobgraph.JobGraph;
-import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.JsonNode;
-import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.JsonNodeFactory;
-import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.ObjectNode;
 import org.apache.flink.util.Preconditions;
 import org.apache.flink.util.TemporaryClassLoaderContext;
+import weir.host.bridge.Messages.JarTableDescription;
+import weir.host.bridge.Messages.JarVertex;
+import weir.host.bridge.Messages.JavaAnswer;
+import weir.host.bridge.Messages.ResolvedJar;
+import weir.host.bridge.Messages.ResolvedTable;
 import weir.host.library.NeedsFlink;
-import weir.host.library.RuntimeLibrary;
 import weir.host.runtime.Plan;
 
-/** Plans the connectors that run in the JVM of a native job. See java.proto for the messages. */
+/** Plans the connectors that run in the JVM of a native job. */
 public final class JarTables {
   /** What a description assumes about the job. */
   private static final Map<String, String> ANY_JOB =
@@ -23,25 +26,21 @@ public final class JarTables {
 
   private JarTables() {}
 
-  /** Returns the JavaAnswer for a JarTable. */
-  public static ObjectNode describe(JsonNode json, ClassLoader loader) {
-    JarTable table = JarTable.of(json);
-    ObjectNode answer = JsonNodeFactory.instance.objectNode();
-    answer.put("flink_version", RuntimeLibrary.line());
+  public static JavaAnswer describe(ResolvedTable resolved, ClassLoader loader) {
+    JarTable table = JarTable.of(resolved);
+    JavaAnswer answer = new JavaAnswer();
     try {
-      Fragment fragment = planWithoutCreating(table, loader);
-      answer.set("table", fragment.description().json().put("merged_by", fragment.mergedBy()));
+      return answer.table(planWithoutCreating(table, loader).description());
     } catch (NeedsFlink reason) {
-      answer.put("needs_flink", Failures.explain(table, reason));
+      return answer.needsFlink(Failures.explain(table, reason));
     } catch (Exception | LinkageError | ServiceConfigurationError failure) {
-      answer.put("mistake", Failures.explain(table, failure));
+      return answer.mistake(Failures.explain(table, failure));
     }
-    return answer;
   }
 
   /** The operators of a JarTable. */
-  public static JobGraph graph(JsonNode json, ClassLoader loader) throws IOException {
-    JarTable table = JarTable.of(json);
+  public static JobGraph graph(ResolvedTable resolved, ClassLoader loader) throws IOException {
+    JarTable table = JarTable.of(resolved);
     try {
       return planWithoutCreating(table, loader).graph();
     } catch (Exception | LinkageError | ServiceConfigurationError failure) {
@@ -56,11 +55,12 @@ public final class JarTables {
   }
 
   /**
-   * Returns one {@link Plan} for an array of Jar messages. It contains the tables' secrets.
+   * Returns one {@link Plan} for all tables of a job. It contains the tables' secrets.
    *
    * @param jobSettings Flink's configuration, with a checkpoint interval if there are checkpoints
    */
-  public static byte[] translate(JsonNode jars, Map<String, String> jobSettings, ClassLoader loader)
+  public static byte[] translate(
+      List<ResolvedJar> jars, Map<String, String> jobSettings, ClassLoader loader)
       throws IOException {
     Preconditions.checkArgument(!jars.isEmpty(), "The job has no connector jars.");
     JobGraph job = translateJar(jars.get(0), jobSettings, loader);
@@ -71,24 +71,35 @@ public final class JarTables {
   }
 
   private static JobGraph translateJar(
-      JsonNode jar, Map<String, String> jobSettings, ClassLoader loader) throws IOException {
-    JarTable table = JarTable.of(jar.path("table"));
+      ResolvedJar jar, Map<String, String> jobSettings, ClassLoader loader) throws IOException {
+    JarTable table = JarTable.of(jar.table());
     Fragment fragment;
     try {
-      fragment = plan(table, jar.path("uid").asText(), jobSettings, loader);
+      fragment = plan(table, jar.uid(), jobSettings, loader);
     } catch (Exception | LinkageError | ServiceConfigurationError failure) {
       throw cannotOpen(table, failure);
     }
-    Description stored = Description.of(jar.path("description"));
-    if (!stored.equals(fragment.description())) {
+    // How a sink merges rows does not affect its operators.
+    JarTableDescription stored = jar.description().mergedBy("");
+    if (!stored.equals(fragment.description().mergedBy(""))) {
       throw new SuppressRestartsException(
           new IOException(
               ("The connector of table '%s' no longer has the operators with which the job was"
                       + " planned, because the table or the connector's jar has changed. Deploy or"
                       + " submit the script again.\nPlanned: %s\nNow: %s")
-                  .formatted(table.name(), stored, fragment.description())));
+                  .formatted(table.name(), summary(stored), summary(fragment.description()))));
     }
     return fragment.graph();
+  }
+
+  private static String summary(JarTableDescription table) {
+    List<String> chains = new ArrayList<>();
+    for (JarVertex vertex : table.vertices()) {
+      int own = vertex.parallelism();
+      chains.add(vertex.name() + (own == 0 ? "" : " with parallelism " + own));
+    }
+    return "%s, %s, %s"
+        .formatted(chains, table.changes(), table.bounded() ? "bounded" : "unbounded");
   }
 
   private static Fragment planWithoutCreating(JarTable table, ClassLoader loader)

@@ -28,6 +28,7 @@ import org.apache.flink.table.connector.source.DynamicTableSource;
 import org.apache.flink.table.connector.source.ScanTableSource;
 import org.apache.flink.table.data.RowData;
 import org.apache.flink.table.types.logical.RowType;
+import weir.host.bridge.Messages.Changes;
 import weir.host.library.NeedsFlink;
 
 /** Plans a connector's source and its watermarks, up to the bridge. */
@@ -42,9 +43,8 @@ final class Scan {
     if (!(planner.createSource() instanceof ScanTableSource source)) {
       throw new NeedsFlink("the connector of table '" + table.name() + "' only supports lookups");
     }
-    Description.Changes changes = Description.Changes.of(source.getChangelogMode());
-    if (changes == Description.Changes.CHANGES_UPSERTS
-        && planner.schema().getPrimaryKey().isEmpty()) {
+    Changes changes = Topology.changesOf(source.getChangelogMode());
+    if (changes == Changes.CHANGES_UPSERTS && planner.schema().getPrimaryKey().isEmpty()) {
       throw new ValidationException(
           "the connector emits upserts, so the table needs a PRIMARY KEY");
     }

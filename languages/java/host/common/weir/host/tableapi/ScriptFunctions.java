@@ -1,10 +1,11 @@
 package weir.host.tableapi;
 
 import java.io.IOException;
+import java.util.HashMap;
 import java.util.HashSet;
 import java.util.Locale;
+import java.util.Map;
 import java.util.Set;
-import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.ObjectNode;
 import org.apache.flink.table.api.internal.TableEnvironmentImpl;
 import org.apache.flink.table.catalog.CatalogFunction;
 import org.apache.flink.table.catalog.FunctionLanguage;
@@ -19,8 +20,8 @@ import org.apache.flink.table.functions.TemporalTableFunction;
 import org.apache.flink.table.functions.UserDefinedFunction;
 import org.apache.flink.table.functions.UserDefinedFunctionHelper;
 import org.apache.flink.table.functions.python.PythonFunction;
-import org.apache.flink.table.utils.EncodingUtils;
 import org.apache.flink.util.InstantiationUtil;
+import weir.host.bridge.Messages.JavaCall;
 import weir.host.library.NeedsFlink;
 
 /** The user-defined functions of a script. Each becomes a temporary system function. */
@@ -29,12 +30,11 @@ final class ScriptFunctions {
   private static final int INSTANCE_BYTES_MAX = 256 << 10;
 
   private final TableEnvironmentImpl tables;
-  private final ObjectNode byName;
+  private final Map<String, JavaCall> byName = new HashMap<>();
   private final Set<String> builtIns = new HashSet<>();
 
-  ScriptFunctions(TableEnvironmentImpl tables, ObjectNode byName) {
+  ScriptFunctions(TableEnvironmentImpl tables) {
     this.tables = tables;
-    this.byName = byName;
   }
 
   /** Adds a function that SQL text calls. */
@@ -49,7 +49,7 @@ final class ScriptFunctions {
             .orElseThrow()
             .getDefinition();
     if (!(definition instanceof BuiltInFunctionDefinition)) {
-      byName.set(name, describe(name, definition));
+      byName.put(name, describe(name, definition));
     }
   }
 
@@ -60,7 +60,7 @@ final class ScriptFunctions {
         call.getFunctionIdentifier()
             .map(FunctionIdentifier::getFunctionName)
             .orElse(definition.getClass().getSimpleName());
-    ObjectNode function = describe(label, definition);
+    JavaCall function = describe(label, definition);
     for (int number = 1; ; number++) {
       String name = label.toLowerCase(Locale.ROOT) + "$" + number;
       byName.putIfAbsent(name, function);
@@ -75,15 +75,17 @@ final class ScriptFunctions {
     builtIns.add(name.toLowerCase(Locale.ROOT));
   }
 
-  void requireDistinctNames() {
+  /** All functions, by their names. */
+  Map<String, JavaCall> finish() {
     for (String name : builtIns) {
-      if (byName.has(name)) {
+      if (byName.containsKey(name)) {
         throw new NeedsFlink("it calls both the built-in function '" + name + "' and its own");
       }
     }
+    return byName;
   }
 
-  private ObjectNode describe(String name, FunctionDefinition definition) {
+  private JavaCall describe(String name, FunctionDefinition definition) {
     if (definition instanceof PythonFunction) {
       throw python(name);
     }
@@ -104,10 +106,7 @@ final class ScriptFunctions {
         throw new NeedsFlink(
             "function '" + name + "' is larger than 256 KiB; load its data in open()");
       }
-      return byName
-          .objectNode()
-          .put("class_name", function.getClass().getName())
-          .put("instance", EncodingUtils.hex(instance));
+      return new JavaCall().className(function.getClass().getName()).instance(instance);
     } catch (IOException failure) {
       throw new NeedsFlink("function '" + name + "' cannot be serialized: " + failure);
     }

@@ -1,5 +1,6 @@
 package weir.host.tableapi;
 
+import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.HashSet;
 import java.util.IdentityHashMap;
@@ -7,9 +8,6 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
-import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.ArrayNode;
-import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.JsonNodeFactory;
-import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.ObjectNode;
 import org.apache.flink.table.api.TableConfig;
 import org.apache.flink.table.api.config.TableConfigOptions;
 import org.apache.flink.table.api.internal.TableEnvironmentImpl;
@@ -27,14 +25,16 @@ import org.apache.flink.table.operations.QueryOperation;
 import org.apache.flink.table.operations.SinkModifyOperation;
 import org.apache.flink.table.operations.SortQueryOperation;
 import org.apache.flink.table.operations.SourceQueryOperation;
+import weir.host.bridge.Messages.ColumnTypes;
+import weir.host.bridge.Messages.TableJob;
+import weir.host.bridge.Messages.TableStatement;
 import weir.host.library.NeedsFlink;
 
 /** Writes the operations of one job as statements, after the definitions that they need. */
 final class ScriptWriter {
   private final TableEnvironmentImpl tables;
-  private final ObjectNode job = JsonNodeFactory.instance.objectNode();
-  private final ArrayNode definitions = job.putArray("definitions");
-  private final ArrayNode statements = job.putArray("statements");
+  private final List<TableStatement> definitions = new ArrayList<>();
+  private final List<TableStatement> statements = new ArrayList<>();
   private final ScriptFunctions functions;
   private final ExpressionWriter expressions;
   private final QueryWriter queries;
@@ -48,43 +48,45 @@ final class ScriptWriter {
 
   ScriptWriter(TableEnvironmentImpl tables) {
     this.tables = tables;
-    functions = new ScriptFunctions(tables, job.putObject("functions"));
+    functions = new ScriptFunctions(tables);
     expressions = new ExpressionWriter(this, functions);
     queries = new QueryWriter(this, expressions);
   }
 
-  ObjectNode write(List<? extends Operation> operations) {
+  TableJob write(List<? extends Operation> operations) {
     if (!List.of(tables.listModules()).equals(List.of("core"))) {
       throw new NeedsFlink("it loads a module");
     }
-    writeSettings();
     database(tables.getCurrentCatalog(), tables.getCurrentDatabase());
     add(definitions, "USE " + Sql.name(tables.getCurrentDatabase()));
     // The INSERTs of EXECUTE STATEMENT SET share their text.
-    Map<SqlText, ArrayNode> written = new IdentityHashMap<>();
+    Map<SqlText, TableStatement> written = new IdentityHashMap<>();
     for (Operation operation : operations) {
       if (operation instanceof CollectModifyOperation) {
         throw new NeedsFlink("it returns rows to the program, as with collect() or print()");
       }
       QueryOperation query = SqlText.queries(operation).findFirst().orElseThrow();
       Optional<SqlText> whole = SqlText.of(query).filter(text -> !text.isQuery());
-      ArrayNode results =
+      TableStatement statement =
           whole.isPresent()
               ? written.computeIfAbsent(whole.get(), text -> add(statements, original(text)))
               : add(statements, statement(operation, query));
-      expect(results, query);
+      expect(statement, query);
     }
-    functions.requireDistinctNames();
-    return job;
+    return new TableJob()
+        .settings(settings())
+        .functions(functions.finish())
+        .definitions(definitions)
+        .statements(statements);
   }
 
-  private void writeSettings() {
+  private Map<String, String> settings() {
     TableConfig config = tables.getConfig();
-    ObjectNode settings = job.putObject("settings");
-    config.getRootConfiguration().toMap().forEach(settings::put);
-    config.getConfiguration().toMap().forEach(settings::put);
+    Map<String, String> settings = new HashMap<>(config.getRootConfiguration().toMap());
+    settings.putAll(config.getConfiguration().toMap());
     // Flink's default is the zone of the JVM, and Weir's is UTC.
     settings.put(TableConfigOptions.LOCAL_TIME_ZONE.key(), config.getLocalTimeZone().getId());
+    return settings;
   }
 
   private String statement(Operation operation, QueryOperation query) {
@@ -217,16 +219,18 @@ final class ScriptWriter {
         query);
   }
 
-  /** Returns the list for the column types of each query in the statement. */
-  private static ArrayNode add(ArrayNode list, String sql) {
-    return list.addObject().put("sql", sql).putArray("results");
+  private static TableStatement add(List<TableStatement> list, String sql) {
+    TableStatement statement = new TableStatement().sql(sql);
+    list.add(statement);
+    return statement;
   }
 
-  private static void expect(ArrayNode results, QueryOperation query) {
-    ArrayNode types = results.addArray();
+  private static void expect(TableStatement statement, QueryOperation query) {
+    ColumnTypes types = new ColumnTypes();
     query
         .getResolvedSchema()
         .getColumnDataTypes()
-        .forEach(type -> types.add(Sql.type(type.getLogicalType())));
+        .forEach(type -> types.addToTypes(Sql.type(type.getLogicalType())));
+    statement.addToResults(types);
   }
 }

@@ -12,8 +12,6 @@ import org.apache.flink.configuration.ConfigOption;
 import org.apache.flink.configuration.ConfigOptions;
 import org.apache.flink.configuration.ReadableConfig;
 import org.apache.flink.core.execution.JobStatusHook;
-import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.JsonNodeFactory;
-import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.ObjectNode;
 import org.apache.flink.table.api.ExplainDetail;
 import org.apache.flink.table.api.ExplainFormat;
 import org.apache.flink.table.api.TableConfig;
@@ -26,12 +24,10 @@ import org.apache.flink.table.operations.ModifyOperation;
 import org.apache.flink.table.operations.Operation;
 import org.apache.flink.table.resource.ResourceManager;
 import org.slf4j.LoggerFactory;
+import weir.host.bridge.Messages.TableJob;
 import weir.host.library.NeedsFlink;
 
-/**
- * Follows a program's table operations, so that its jobs can also be given to Weir's planner. The
- * results are the {@code TableJob} of {@code cli/src/code/program/messages.rs}.
- */
+/** Follows a program's table operations, so that its jobs can also be given to Weir's planner. */
 public final class TableJobs {
   private static final ConfigOption<String> PLANNER =
       ConfigOptions.key("table.exec.planner").stringType().defaultValue("auto");
@@ -39,17 +35,17 @@ public final class TableJobs {
   /** Flink translates operations, generates their pipeline and submits it on one thread. */
   private static final ThreadLocal<Translation> LATEST = new ThreadLocal<>();
 
-  private static final Map<Pipeline, ObjectNode> JOBS =
+  private static final Map<Pipeline, TableJob> JOBS =
       Collections.synchronizedMap(new WeakHashMap<>());
 
   private static volatile boolean describesAll;
   private static volatile Explainer explainer;
 
-  private record Translation(List<Transformation<?>> roots, ObjectNode job) {}
+  private record Translation(List<Transformation<?>> roots, TableJob job) {}
 
   /** Returns the native plan, or else the reason followed by Flink's plan. */
   public interface Explainer {
-    String explain(ObjectNode job, ReadableConfig settings, String flinkPlan);
+    String explain(TableJob job, ReadableConfig settings, String flinkPlan);
   }
 
   private TableJobs() {}
@@ -99,8 +95,8 @@ public final class TableJobs {
     if (!(caller instanceof TableEnvironmentImpl tables && isRequested(tables.getConfig()))) {
       return flinkPlan;
     }
-    ObjectNode job = describe(tables, operations);
-    Stream.of(details).map(ExplainDetail::name).forEach(job.putArray("details")::add);
+    TableJob job = describe(tables, operations);
+    Stream.of(details).map(ExplainDetail::name).forEach(job::addToDetails);
     // The jars of ADD JAR enter the settings only when a job is submitted.
     TableConfig settings = TableConfig.getDefault();
     settings.setRootConfiguration(tables.getConfig());
@@ -141,17 +137,17 @@ public final class TableJobs {
   }
 
   /** Null if Weir's planner has nothing to say about the pipeline. */
-  public static ObjectNode of(Pipeline pipeline, ReadableConfig settings) {
-    ObjectNode job = JOBS.remove(pipeline);
+  public static TableJob of(Pipeline pipeline, ReadableConfig settings) {
+    TableJob job = JOBS.remove(pipeline);
     if (job == null && explainer != null && isRequested(settings)) {
-      return hosted("it uses the DataStream API or a compiled plan").put("requested", true);
+      return hosted("it uses the DataStream API or a compiled plan").requested(true);
     }
     return job;
   }
 
-  private static ObjectNode describe(
+  private static TableJob describe(
       TableEnvironmentImpl tables, List<? extends Operation> operations) {
-    ObjectNode job;
+    TableJob job;
     try {
       job = new ScriptWriter(tables).write(operations);
     } catch (NeedsFlink reason) {
@@ -160,11 +156,11 @@ public final class TableJobs {
       LoggerFactory.getLogger(TableJobs.class).debug("Cannot write a job as SQL", failure);
       job = hosted("it cannot be written as SQL: " + failure);
     }
-    return job.put("requested", isRequested(tables.getConfig()));
+    return job.requested(isRequested(tables.getConfig()));
   }
 
-  private static ObjectNode hosted(String reason) {
-    return JsonNodeFactory.instance.objectNode().put("needs_flink", reason);
+  private static TableJob hosted(String reason) {
+    return new TableJob().needsFlink(reason);
   }
 
   private static boolean isFollowed(TableEnvironmentImpl tables) {

@@ -12,8 +12,8 @@ import org.apache.flink.util.InstantiationUtil;
 import org.apache.flink.util.SerializedThrowable;
 import org.apache.flink.util.concurrent.FutureUtils;
 import weir.host.bridge.Endpoint;
+import weir.host.bridge.Messages.Report;
 import weir.host.runtime.job.Job;
-import weir.host.runtime.protocol.Messages.FromAttempt;
 
 /** Sends messages to the JVMs of an attempt, including this one. Thread-safe. */
 public final class Peers {
@@ -100,7 +100,7 @@ public final class Peers {
 
   private void send(int to, Message message) {
     try {
-      endpoint.call(new FromAttempt.Send(to).json(), InstantiationUtil.serializeObject(message));
+      endpoint.call(new Report().sendTo(to), InstantiationUtil.serializeObject(message));
     } catch (IOException cause) {
       throw new UncheckedIOException(cause);
     }

@@ -7,12 +7,13 @@ import org.apache.flink.runtime.execution.SuppressRestartsException;
 import org.apache.flink.runtime.jobgraph.DistributionPattern;
 import org.apache.flink.runtime.jobgraph.JobEdge;
 import org.apache.flink.runtime.jobgraph.OperatorID;
-import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.ObjectNode;
 import org.apache.flink.util.StateMigrationException;
 import weir.host.bridge.Endpoint;
+import weir.host.bridge.Messages;
+import weir.host.bridge.Messages.Report;
+import weir.host.bridge.Messages.RestoredState;
 import weir.host.library.RuntimeLibrary;
 import weir.host.runtime.protocol.AttemptSpec;
-import weir.host.runtime.protocol.Messages.FromAttempt;
 import weir.host.state.FlinkSavepoint;
 import weir.host.state.RestoredOperator;
 import weir.host.state.SavepointException;
@@ -25,7 +26,7 @@ public final class Restore {
 
   public Restore(AttemptSpec spec, ClassLoader loader) throws IOException {
     endpoint = spec.endpoint();
-    Optional<String> path = spec.flinkSavepoint();
+    Optional<String> path = spec.flinkSavepoint().map(Messages.FlinkSavepoint::path);
     savepoint = path.isPresent() ? FlinkSavepoint.load(path.get(), loader) : null;
     checkpoint =
         savepoint == null ? spec.restoredCheckpoint() : Optional.of(savepoint.checkpointId());
@@ -37,7 +38,7 @@ public final class Restore {
       if (savepoint != null) {
         savepoint.check(
             job.graph(),
-            job.spec().allowNonRestoredState(),
+            job.spec().flinkSavepoint().orElseThrow().allowNonRestoredState(),
             vertex -> job.vertex(vertex).maxParallelism());
       }
     } catch (SavepointException cause) {
@@ -177,8 +178,8 @@ public final class Restore {
   }
 
   private byte[] blob(OperatorID operator, int subtask) {
-    ObjectNode request = new FromAttempt.RestoredState(operator.toHexString(), subtask).json();
-    List<byte[]> payloads = endpoint.call(request).payloads();
+    var part = new RestoredState().operator(operator.toHexString()).subtask(subtask);
+    List<byte[]> payloads = endpoint.call(new Report().restoredState(part)).payloads();
     return payloads.isEmpty() ? null : payloads.get(0);
   }
 }

@@ -7,7 +7,7 @@ import org.apache.flink.runtime.checkpoint.CheckpointType;
 import org.apache.flink.runtime.checkpoint.SavepointType;
 import org.apache.flink.runtime.checkpoint.SnapshotType;
 import org.apache.flink.runtime.state.CheckpointStorageLocationReference;
-import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.JsonNode;
+import weir.host.bridge.Messages.Barrier;
 
 /**
  * A checkpoint or savepoint that Weir has triggered.
@@ -16,8 +16,7 @@ import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.JsonNode;
  * @param drain the data ends before it
  */
 public record Checkpoint(long id, long timestamp, boolean savepoint, boolean stop, boolean drain) {
-  public static Checkpoint of(JsonNode json) {
-    Messages.Checkpoint message = new Messages.Checkpoint(json);
+  public static Checkpoint of(Barrier message) {
     return new Checkpoint(
         message.checkpoint(),
         message.timestampMs(),

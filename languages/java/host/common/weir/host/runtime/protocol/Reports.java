@@ -10,8 +10,10 @@ import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import weir.host.bridge.BridgeException;
 import weir.host.bridge.Endpoint;
+import weir.host.bridge.Messages.Decline;
+import weir.host.bridge.Messages.Failure;
+import weir.host.bridge.Messages.Report;
 import weir.host.python.PythonError;
-import weir.host.runtime.protocol.Messages.FromAttempt;
 
 /** Messages to Weir that attempts and subtasks have in common. */
 public final class Reports {
@@ -25,16 +27,18 @@ public final class Reports {
   private Reports() {}
 
   /** Sends a message that no longer matters once Weir has closed the endpoint. */
-  public static void send(Endpoint endpoint, Messages.Outgoing message, byte[]... payloads) {
+  public static void send(Endpoint endpoint, Report message, byte[]... payloads) {
     try {
-      endpoint.call(message.json(), payloads);
+      endpoint.call(message, payloads);
     } catch (BridgeException closed) {
-      LOG.debug("Weir did not accept the message {}", message.json().get("type"), closed);
+      LOG.debug("Weir did not accept the message {}", message.kind(), closed);
     }
   }
 
   public static void decline(Endpoint endpoint, long checkpoint, Throwable cause) {
-    send(endpoint, new FromAttempt.Decline(checkpoint, summary(cause)));
+    send(
+        endpoint,
+        new Report().decline(new Decline().checkpoint(checkpoint).reason(summary(cause))));
   }
 
   /**
@@ -46,7 +50,7 @@ public final class Reports {
     String trace = truncate(ExceptionUtils.stringifyException(cause), MAX_TRACE_CHARS);
     boolean isPlain = cause.getCause() == null && LinkErrors.advice(cause).isEmpty();
     String error = isPlain ? trace : summary(cause) + "\n" + trace;
-    send(endpoint, new FromAttempt.Failed(error).fatal(isFatal(cause, starting)));
+    send(endpoint, new Report().failed(new Failure().error(error).fatal(isFatal(cause, starting))));
   }
 
   /** The root cause, on one line. */

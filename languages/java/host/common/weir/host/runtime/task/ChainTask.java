@@ -12,9 +12,10 @@ import org.apache.flink.streaming.runtime.tasks.OperatorChain;
 import org.apache.flink.streaming.runtime.tasks.StreamTask;
 import org.apache.flink.streaming.runtime.tasks.StreamTask.CanEmitBatchOfRecordsChecker;
 import weir.host.bridge.Frame;
+import weir.host.bridge.Messages.Barrier;
+import weir.host.bridge.Messages.Report;
 import weir.host.runtime.io.Gate;
 import weir.host.runtime.protocol.Checkpoint;
-import weir.host.runtime.protocol.Messages.FromSubtask;
 
 /**
  * A chain that reads edges, sources of the Source interface, or both. It is Flink's mailbox and
@@ -65,9 +66,8 @@ final class ChainTask extends StreamTask<Object, StreamOperator<Object>> impleme
   }
 
   private void onBarrier(long checkpoint) throws Exception {
-    Frame reply =
-        context.spec().endpoint().call(new FromSubtask.DescribeCheckpoint(checkpoint).json());
-    context.checkpoints().request(Checkpoint.of(reply.header()));
+    Frame reply = context.spec().endpoint().call(new Report().describeCheckpoint(checkpoint));
+    context.checkpoints().request(Checkpoint.of(new Barrier(reply.message())));
   }
 
   @Override

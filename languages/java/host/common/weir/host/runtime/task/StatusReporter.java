@@ -10,12 +10,13 @@ import org.apache.flink.runtime.metrics.groups.TaskIOMetricGroup;
 import org.apache.flink.streaming.api.operators.MultipleInputStreamOperator;
 import org.apache.flink.streaming.api.operators.StreamOperator;
 import org.apache.flink.streaming.runtime.tasks.StreamOperatorWrapper;
+import weir.host.bridge.Messages.Report;
+import weir.host.bridge.Messages.SubtaskMetrics;
 import weir.host.cdc.CdcMonitor;
 import weir.host.observe.SourceFigures;
 import weir.host.observe.TaskMetrics;
 import weir.host.runtime.job.Threads;
 import weir.host.runtime.protocol.AttemptSpec;
-import weir.host.runtime.protocol.Messages.FromSubtask;
 import weir.host.runtime.protocol.Reports;
 
 /** Tells Weir the figures of a running subtask, for the job's status and the autoscaler. */
@@ -58,7 +59,7 @@ final class StatusReporter {
                 || !spec.inputs().isEmpty()
             ? head.getNumRecordsInCounter().getCount()
             : head.getNumRecordsOutCounter().getCount();
-    FromSubtask.Metrics report = new FromSubtask.Metrics().recordsIn(in);
+    SubtaskMetrics report = new SubtaskMetrics().recordsIn(in);
     report.recordsOut(spec.outputs().isEmpty() ? writtenBySinks() : sent());
     putTimes(report);
     report.memoryBytes(backends.cachedBytes(spec.stores().keySet()));
@@ -70,7 +71,8 @@ final class StatusReporter {
     source.pendingRecords().ifPresent(report::pendingRecords);
     source.behindMs().ifPresent(report::behindMs);
     source.splits().ifPresent(report::splits);
-    Reports.send(spec.endpoint(), report.retainedLogBytes(databases.retainedBytes()));
+    report.retainedLogBytes(databases.retainedBytes());
+    Reports.send(spec.endpoint(), new Report().metrics(report));
   }
 
   private long sent() {
@@ -89,7 +91,7 @@ final class StatusReporter {
     return records;
   }
 
-  private void putTimes(FromSubtask.Metrics report) {
+  private void putTimes(SubtaskMetrics report) {
     long blocked = backpressured.millis();
     long waited = idle.millis();
     long rest =

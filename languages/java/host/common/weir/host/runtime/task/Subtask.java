@@ -22,6 +22,8 @@ import org.apache.flink.util.WrappingRuntimeException;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import weir.host.bridge.Frame;
+import weir.host.bridge.Messages.Report;
+import weir.host.bridge.Messages.ToSubtask;
 import weir.host.cdc.StoredInventories;
 import weir.host.observe.TaskMetrics;
 import weir.host.runtime.coordination.MasterClient;
@@ -34,9 +36,6 @@ import weir.host.runtime.job.Threads;
 import weir.host.runtime.job.Vertex;
 import weir.host.runtime.protocol.AttemptSpec;
 import weir.host.runtime.protocol.Checkpoint;
-import weir.host.runtime.protocol.Messages;
-import weir.host.runtime.protocol.Messages.FromSubtask;
-import weir.host.runtime.protocol.Messages.ToSubtask;
 import weir.host.runtime.protocol.Reports;
 import weir.host.runtime.protocol.UnsupportedFeatureException;
 import weir.host.table.LakeSinks;
@@ -159,7 +158,7 @@ public final class Subtask {
   private void readMessages() {
     for (Frame frame = spec.endpoint().next(); frame != null; frame = spec.endpoint().next()) {
       try {
-        handle(ToSubtask.of(frame.header()));
+        handle(new ToSubtask(frame.message()));
       } catch (RuntimeException cause) {
         failExternally(cause);
       }
@@ -168,22 +167,15 @@ public final class Subtask {
   }
 
   private void handle(ToSubtask message) {
-    if (message instanceof ToSubtask.InputAvailable) {
-      wakeup.signal();
-    } else if (message instanceof ToSubtask.OutputAvailable) {
-      outputs.checkForRoom();
-    } else if (message instanceof ToSubtask.Trigger trigger) {
-      mail.post(() -> context.checkpoints().request(Checkpoint.of(trigger.json())));
-    } else if (message instanceof ToSubtask.Completed completed) {
-      mail.post(() -> complete(completed.checkpoint()));
-    } else if (message instanceof ToSubtask.Aborted aborted) {
-      mail.post(() -> abort(aborted.checkpoint()));
-    } else if (message instanceof ToSubtask.Finish) {
-      finish();
-    } else if (message instanceof ToSubtask.Cancel) {
-      cancel();
-    } else {
-      throw new IllegalStateException("Unexpected message " + message);
+    switch (message.kind()) {
+      case INPUT_AVAILABLE -> wakeup.signal();
+      case OUTPUT_AVAILABLE -> outputs.checkForRoom();
+      case TRIGGER ->
+          mail.post(() -> context.checkpoints().request(Checkpoint.of(message.trigger())));
+      case COMPLETED -> mail.post(() -> complete(message.completed()));
+      case ABORTED -> mail.post(() -> abort(message.aborted()));
+      case FINISH -> finish();
+      case CANCEL -> cancel();
     }
   }
 
@@ -203,7 +195,7 @@ public final class Subtask {
     // This mail follows the notification, and never runs if that fails.
     mail.post(
         () -> {
-          report(new FromSubtask.Committed(checkpoint));
+          report(new Report().committed(checkpoint));
           context.closing().completed(task, checkpoint);
         });
   }
@@ -233,7 +225,7 @@ public final class Subtask {
         FileSystemSafetyNet.closeSafetyNetAndGuardedResourcesForThread();
         metrics.close();
       } finally {
-        Reports.send(spec.endpoint(), new FromSubtask.Closed(), results);
+        Reports.send(spec.endpoint(), new Report().closed(true), results);
         closed.complete(null);
       }
     }
@@ -282,7 +274,7 @@ public final class Subtask {
     } else if (closesAtEnd() && !outputs.isCutShort()) {
       mail.post(() -> context.closing().request(task));
     }
-    report(new FromSubtask.EndOfData());
+    report(new Report().endOfData(true));
   }
 
   /** A parallel SourceFunction waits for a snapshot, from which {@link ClosedState} is taken. */
@@ -307,10 +299,10 @@ public final class Subtask {
       running = true;
       status = new StatusReporter(task, context, metrics, job.databases());
       mail.open(flink.getEnvironment().getMainMailboxExecutor());
-      report(new FromSubtask.Running());
+      report(new Report().running(true));
       if (job.isBatch() && !job.verticesBeforeCommits().contains(vertex.id())) {
         // This subtask ends after the commits, so the job manager must not wait for it.
-        report(new FromSubtask.EndOfData());
+        report(new Report().endOfData(true));
       }
       flink.invoke();
     } catch (Throwable cause) {
@@ -375,7 +367,7 @@ public final class Subtask {
     }
   }
 
-  private void report(Messages.Outgoing message) {
+  private void report(Report message) {
     Reports.send(spec.endpoint(), message);
   }
 }

@@ -25,15 +25,14 @@ import org.apache.flink.runtime.state.TaskStateManager;
 import org.apache.flink.runtime.state.changelog.ChangelogStateHandle;
 import org.apache.flink.runtime.state.changelog.StateChangelogStorage;
 import org.apache.flink.runtime.state.changelog.StateChangelogStorageView;
-import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.ArrayNode;
-import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.JsonNodeFactory;
-import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.ObjectNode;
 import org.apache.flink.util.function.FunctionUtils;
-import weir.host.bridge.Frame;
+import weir.host.bridge.Messages.Acknowledge;
+import weir.host.bridge.Messages.Blob;
+import weir.host.bridge.Messages.Report;
+import weir.host.bridge.Messages.Splice;
 import weir.host.runtime.job.Restore;
 import weir.host.runtime.job.Vertex;
 import weir.host.runtime.protocol.AttemptSpec;
-import weir.host.runtime.protocol.Messages.FromSubtask;
 import weir.host.runtime.protocol.Reports;
 import weir.host.state.StateBlob;
 
@@ -99,32 +98,24 @@ final class TaskState implements TaskStateManager {
       CheckpointMetrics metrics,
       TaskStateSnapshot snapshot,
       Checkpoints.Begun begun) {
-    List<String> operators = new ArrayList<>();
-    ArrayNode splices = JsonNodeFactory.instance.arrayNode();
-    List<byte[]> blobs = new ArrayList<>();
-    ObjIntConsumer<String> files =
-        (file, offset) ->
-            splices
-                .addObject()
-                .put("payload", blobs.size())
-                .put("offset", offset)
-                .put("file", file);
-    for (AttemptSpec.Operator operator : vertex.spec().operators()) {
-      byte[] blob = encode(snapshot, operator.id(), begun, files);
-      if (blob.length > 0) {
-        operators.add(operator.id().toHexString());
-        blobs.add(blob);
-      }
-    }
-    ObjectNode header =
-        new FromSubtask.Acknowledge(checkpoint.getCheckpointId(), operators)
+    Acknowledge message =
+        new Acknowledge()
+            .checkpoint(checkpoint.getCheckpointId())
             .syncMs(metrics.getSyncDurationMillis())
             .finished(begun.ended().join() || begun.closed())
-            .closed(begun.closed())
-            .json();
-    // The bridge inserts these files into the payloads.
-    header.set("splices", splices);
-    spec.endpoint().call(new Frame(header, blobs));
+            .closed(begun.closed());
+    List<byte[]> payloads = new ArrayList<>();
+    for (AttemptSpec.Operator operator : vertex.spec().operators()) {
+      Blob blob = new Blob().operator(operator.id().toHexString());
+      ObjIntConsumer<String> files =
+          (file, offset) -> blob.addToSplices(new Splice().offset(offset).path(file));
+      byte[] payload = encode(snapshot, operator.id(), begun, files);
+      if (payload.length > 0) {
+        message.addToBlobs(blob);
+        payloads.add(payload);
+      }
+    }
+    spec.endpoint().call(new Report().acknowledge(message), payloads.toArray(byte[][]::new));
   }
 
   private byte[] encode(
