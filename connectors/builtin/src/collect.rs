@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use arrow::datatypes::Schema;
 use arrow::ipc::writer::StreamWriter;
 use bytes::Bytes;
 use tokio::runtime::Handle;
@@ -12,11 +13,15 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 use tokio_stream::wrappers::ReceiverStream;
 use weir_common::limits;
-use weir_connectors_api::{Accepts, OptionReader, SinkContext, SinkDescription};
+use weir_connectors_api::{
+    Accepts, ConnectorFactory, OptionClass, OptionReader, SinkContext, SinkDescription, SinkFactory,
+};
 use weir_dataflow::{Batch, Deferred, Error, Result, SinkWriter, SlotWaker};
 use weir_proto::transport::Channel;
 use weir_proto::v1;
 use weir_proto::v1::result_service_client::ResultServiceClient;
+
+use crate::option_classes;
 
 /// The sink is not ready while this many commands wait. One input of a chained operator can still add several batches.
 const QUEUE: usize = 16;
@@ -46,52 +51,85 @@ fn read(options: OptionReader<'_>) -> Result<CollectOptions> {
     })
 }
 
-pub(crate) fn describe(options: OptionReader<'_>) -> Result<SinkDescription> {
-    read(options)?;
-    Ok(SinkDescription::new(Accepts::All))
+pub(crate) struct Factory;
+
+impl ConnectorFactory for Factory {
+    fn name(&self) -> &'static str {
+        "collect"
+    }
+
+    fn supports_variant(&self) -> bool {
+        true
+    }
+
+    fn option_classes(&self) -> Vec<OptionClass> {
+        option_classes::COLLECT.to_vec()
+    }
+
+    fn sink(&self) -> Option<&dyn SinkFactory> {
+        Some(self)
+    }
+
+    fn is_listed(&self) -> bool {
+        false
+    }
 }
 
-pub(crate) fn open(
-    options: OptionReader<'_>,
-    context: &SinkContext,
-) -> Result<Box<dyn SinkWriter>> {
-    options.required("collect.token")?;
-    let options = read(options)?;
-    let managers = &context.job_managers;
-    let address = options.address.as_ref().or(managers.addresses.first());
-    let address =
-        address.ok_or_else(|| external("no job manager address is available".to_owned()))?;
-    // A channel starts a task.
-    let _inside = context.runtime.enter();
-    let channel = managers
-        .credentials
-        .for_results()
-        .connect(address)
-        .map_err(|error| external(error.to_string()))?;
-    let client =
-        ResultServiceClient::new(channel).max_encoding_message_size(limits::EXCHANGE_MESSAGE_BYTES);
-    let (commands, receiver) = mpsc::unbounded_channel();
-    let queued = Arc::new(AtomicUsize::new(0));
-    let failure = Failure::default();
-    let sender = Sender {
-        client,
-        queued: Arc::clone(&queued),
-        waker: context.waker.clone(),
-        failure: failure.clone(),
-        stream: None,
-    };
-    let task = context.runtime.spawn(sender.run(receiver));
-    Ok(Box::new(Collect {
-        token: options.token,
-        sink: options.sink,
-        attempt: context.info.attempt.0,
-        subtask: context.info.subtask,
-        commands,
-        queued,
-        failure,
-        task,
-        runtime: context.runtime.clone(),
-    }))
+impl SinkFactory for Factory {
+    fn describe(
+        &self,
+        options: OptionReader<'_>,
+        _: &Schema,
+        _: &[u32],
+    ) -> Result<SinkDescription> {
+        read(options)?;
+        Ok(SinkDescription::new(Accepts::All))
+    }
+
+    fn open(
+        &self,
+        options: OptionReader<'_>,
+        _: &v1::Sink,
+        context: SinkContext,
+    ) -> Result<Box<dyn SinkWriter>> {
+        options.required("collect.token")?;
+        let options = read(options)?;
+        let managers = &context.job_managers;
+        let address = options.address.as_ref().or(managers.addresses.first());
+        let address =
+            address.ok_or_else(|| external("no job manager address is available".to_owned()))?;
+        // A channel starts a task.
+        let _inside = context.runtime.enter();
+        let channel = managers
+            .credentials
+            .for_results()
+            .connect(address)
+            .map_err(|error| external(error.to_string()))?;
+        let client = ResultServiceClient::new(channel)
+            .max_encoding_message_size(limits::EXCHANGE_MESSAGE_BYTES);
+        let (commands, receiver) = mpsc::unbounded_channel();
+        let queued = Arc::new(AtomicUsize::new(0));
+        let failure = Failure::default();
+        let sender = Sender {
+            client,
+            queued: Arc::clone(&queued),
+            waker: context.waker.clone(),
+            failure: failure.clone(),
+            stream: None,
+        };
+        let task = context.runtime.spawn(sender.run(receiver));
+        Ok(Box::new(Collect {
+            token: options.token,
+            sink: options.sink,
+            attempt: context.info.attempt.0,
+            subtask: context.info.subtask,
+            commands,
+            queued,
+            failure,
+            task,
+            runtime: context.runtime.clone(),
+        }))
+    }
 }
 
 fn external(message: String) -> Error {

@@ -12,10 +12,16 @@ use arrow::ipc::reader::StreamReader;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use weir_connectors_api::columns::check_metadata;
-use weir_connectors_api::{OptionReader, SourceContext, SourceDescription};
+use weir_connectors_api::replay::Replayable;
+use weir_connectors_api::{
+    ConnectorFactory, OptionClass, OptionReader, SourceContext, SourceDescription, SourceFactory,
+};
 use weir_connectors_formats::conform::{self, Purpose};
 use weir_connectors_support::part_source::PartSource;
 use weir_dataflow::{Error, Result, SourceReader, variant};
+use weir_proto::v1;
+
+use crate::option_classes;
 
 enum Location {
     File(PathBuf),
@@ -46,15 +52,73 @@ fn unreadable(error: impl Display) -> Error {
     Error::Config(format!("cannot read the registered table: {error}"))
 }
 
-pub(crate) fn describe(options: OptionReader<'_>, schema: &Schema) -> Result<SourceDescription> {
-    Location::read(options)?;
-    check_metadata("dataframe", schema, &[])?;
-    Ok(SourceDescription {
-        bounded: true,
-        emits_updates: false,
-        emits_upserts: false,
-        metadata: Vec::new(),
-    })
+pub(crate) struct Factory;
+
+impl ConnectorFactory for Factory {
+    fn name(&self) -> &'static str {
+        "dataframe"
+    }
+
+    fn supports_variant(&self) -> bool {
+        true
+    }
+
+    fn option_classes(&self) -> Vec<OptionClass> {
+        option_classes::DATAFRAME.to_vec()
+    }
+
+    fn source(&self) -> Option<&dyn SourceFactory> {
+        Some(self)
+    }
+
+    fn is_listed(&self) -> bool {
+        false
+    }
+}
+
+impl SourceFactory for Factory {
+    fn describe(
+        &self,
+        options: OptionReader<'_>,
+        schema: &Schema,
+        _: &[u32],
+    ) -> Result<SourceDescription> {
+        Location::read(options)?;
+        check_metadata("dataframe", schema, &[])?;
+        Ok(SourceDescription {
+            bounded: true,
+            emits_updates: false,
+            emits_upserts: false,
+            metadata: Vec::new(),
+        })
+    }
+
+    /// The whole table is one split, which keeps the order of its rows.
+    fn open(
+        &self,
+        options: OptionReader<'_>,
+        _: &v1::Source,
+        context: SourceContext,
+    ) -> Result<Box<dyn SourceReader>> {
+        let (location, schema) = (Location::read(options)?, context.schema.clone());
+        let source = PartSource::open("dataframe", &context, move |parts| {
+            let offered = parts.offer(0, 1, |rows| {
+                for batch in StreamReader::try_new(location.open()?, None).map_err(unreadable)? {
+                    let batch = convert(&batch.map_err(unreadable)?, &schema);
+                    if !rows.send(batch?) {
+                        break;
+                    }
+                }
+                Ok(())
+            });
+            offered.map(drop)
+        })?;
+        Ok(Box::new(source))
+    }
+
+    fn replayable(&self, _: &v1::Source) -> Replayable {
+        Replayable::Approximately
+    }
 }
 
 /// A VARIANT arrives as JSON text.
@@ -73,25 +137,4 @@ fn convert(batch: &RecordBatch, schema: &SchemaRef) -> Result<RecordBatch> {
         columns.collect::<Result<_>>()?,
         &options,
     )?)
-}
-
-/// The whole table is one split, which keeps the order of its rows.
-pub(crate) fn open(
-    options: OptionReader<'_>,
-    context: &SourceContext,
-) -> Result<Box<dyn SourceReader>> {
-    let (location, schema) = (Location::read(options)?, context.schema.clone());
-    let source = PartSource::open("dataframe", context, move |parts| {
-        let offered = parts.offer(0, 1, |rows| {
-            for batch in StreamReader::try_new(location.open()?, None).map_err(unreadable)? {
-                let batch = convert(&batch.map_err(unreadable)?, &schema);
-                if !rows.send(batch?) {
-                    break;
-                }
-            }
-            Ok(())
-        });
-        offered.map(drop)
-    })?;
-    Ok(Box::new(source))
 }

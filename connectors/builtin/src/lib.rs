@@ -13,5 +13,6 @@ mod option_classes;
 mod print;
 mod replay;
 mod savepoint;
+mod splits;
 
 pub use factory::FACTORIES;

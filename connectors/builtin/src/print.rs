@@ -2,15 +2,20 @@
 
 use std::io::Write;
 
-use arrow::datatypes::TimeUnit;
+use arrow::datatypes::{Schema, TimeUnit};
 use bytes::Bytes;
 use weir_common::ids::JobId;
 use weir_common::job_logs;
-use weir_connectors_api::{Accepts, OptionReader, SinkContext, SinkDescription};
+use weir_connectors_api::{
+    Accepts, ConnectorFactory, OptionClass, OptionReader, SinkContext, SinkDescription, SinkFactory,
+};
 use weir_connectors_formats::cells::{Cells, Column, entries};
 use weir_connectors_formats::json::columns_of;
 use weir_connectors_formats::print;
 use weir_dataflow::{Batch, Deferred, Error, Result, SinkWriter};
+use weir_proto::v1;
+
+use crate::option_classes;
 
 struct PrintOptions {
     identifier: String,
@@ -27,29 +32,58 @@ fn read(options: OptionReader<'_>) -> Result<PrintOptions> {
     Ok(read)
 }
 
-pub(crate) fn describe(options: OptionReader<'_>) -> Result<SinkDescription> {
-    read(options)?;
-    Ok(SinkDescription::new(Accepts::All))
+pub(crate) struct Factory;
+
+impl ConnectorFactory for Factory {
+    fn name(&self) -> &'static str {
+        "print"
+    }
+
+    fn supports_variant(&self) -> bool {
+        true
+    }
+
+    fn option_classes(&self) -> Vec<OptionClass> {
+        option_classes::PRINT.to_vec()
+    }
+
+    fn sink(&self) -> Option<&dyn SinkFactory> {
+        Some(self)
+    }
 }
 
-pub(crate) fn open(
-    options: OptionReader<'_>,
-    context: &SinkContext,
-) -> Result<Box<dyn SinkWriter>> {
-    let options = read(options)?;
-    let number = context.info.subtask + 1;
-    let prefix = match (options.identifier.as_str(), context.info.parallelism > 1) {
-        ("", false) => String::new(),
-        ("", true) => format!("{number}> "),
-        (identifier, false) => format!("{identifier}> "),
-        (identifier, true) => format!("{identifier}:{number}> "),
-    };
-    Ok(Box::new(Printer {
-        job: context.info.job.clone(),
-        prefix,
-        standard_error: options.standard_error,
-        lines: Vec::new(),
-    }))
+impl SinkFactory for Factory {
+    fn describe(
+        &self,
+        options: OptionReader<'_>,
+        _: &Schema,
+        _: &[u32],
+    ) -> Result<SinkDescription> {
+        read(options)?;
+        Ok(SinkDescription::new(Accepts::All))
+    }
+
+    fn open(
+        &self,
+        options: OptionReader<'_>,
+        _: &v1::Sink,
+        context: SinkContext,
+    ) -> Result<Box<dyn SinkWriter>> {
+        let options = read(options)?;
+        let number = context.info.subtask + 1;
+        let prefix = match (options.identifier.as_str(), context.info.parallelism > 1) {
+            ("", false) => String::new(),
+            ("", true) => format!("{number}> "),
+            (identifier, false) => format!("{identifier}> "),
+            (identifier, true) => format!("{identifier}:{number}> "),
+        };
+        Ok(Box::new(Printer {
+            job: context.info.job.clone(),
+            prefix,
+            standard_error: options.standard_error,
+            lines: Vec::new(),
+        }))
+    }
 }
 
 struct Printer {

@@ -3,16 +3,20 @@
 use std::sync::Arc;
 
 use arrow::datatypes::Schema;
+use weir_connectors_api::columns::check_metadata;
 use weir_connectors_api::replay::Replayable;
 use weir_connectors_api::{
-    ConnectionCheck, ConnectorFactory, Factories, LocalPath, Location, LookupContext,
-    LookupFactory, LookupOptions, OptionClass, OptionReader, Options, SecretOption, SinkContext,
-    SinkDescription, SinkFactory, SourceContext, SourceDescription, SourceFactory,
+    Accepts, CacheKind, ConnectionCheck, ConnectorFactory, Factories, LocalPath, Location,
+    LookupContext, LookupFactory, LookupOptions, OptionClass, OptionReader, Options, SecretOption,
+    SinkContext, SinkDescription, SinkFactory, SourceContext, SourceDescription, SourceFactory,
 };
-use weir_dataflow::{LookupTable, Result, SinkWriter, SourceReader};
+use weir_connectors_support::whole_table::WholeTable;
+use weir_dataflow::{Error, LookupTable, Result, SinkWriter, SourceReader};
 use weir_proto::v1;
 
 use crate::option_classes::OPTION_CLASSES;
+use crate::options::JdbcOptions;
+use crate::{lookup, sink, table};
 
 /// The connectors of this crate.
 pub const FACTORIES: Factories = &[&Jdbc];
@@ -77,7 +81,15 @@ impl SourceFactory for Jdbc {
         schema: &Schema,
         _: &[u32],
     ) -> Result<SourceDescription> {
-        crate::describe_source(options, schema)
+        JdbcOptions::plan(options)?;
+        check_metadata("jdbc", schema, &[])?;
+        table::check_types(schema)?;
+        Ok(SourceDescription {
+            bounded: true,
+            emits_updates: false,
+            emits_upserts: false,
+            metadata: Vec::new(),
+        })
     }
 
     fn open(
@@ -102,7 +114,18 @@ impl SinkFactory for Jdbc {
         schema: &Schema,
         primary_key: &[u32],
     ) -> Result<SinkDescription> {
-        crate::describe_sink(options, schema, primary_key)
+        if table::is_subquery(&JdbcOptions::plan(options)?.table) {
+            return Err(Error::Config(
+                "connector 'jdbc': cannot write to a subquery; set 'table-name' to a table"
+                    .to_owned(),
+            ));
+        }
+        check_metadata("jdbc", schema, &[])?;
+        table::check_types(schema)?;
+        Ok(SinkDescription::new(match primary_key {
+            [] => Accepts::InsertOnly,
+            _ => Accepts::Upsert,
+        }))
     }
 
     fn open(
@@ -111,13 +134,15 @@ impl SinkFactory for Jdbc {
         spec: &v1::Sink,
         context: SinkContext,
     ) -> Result<Box<dyn SinkWriter>> {
-        crate::open_sink(options, spec, context)
+        let options = JdbcOptions::read(options)?.in_job(&context.job_options);
+        let keys = spec.primary_key.iter().map(|key| *key as usize).collect();
+        Ok(Box::new(sink::JdbcSink::open(options, keys, context)?))
     }
 }
 
 impl LookupFactory for Jdbc {
     fn describe(&self, options: OptionReader<'_>, schema: &Schema, _: &[usize]) -> Result<()> {
-        crate::describe_lookup(options, schema)
+        SourceFactory::describe(self, options, schema, &[]).map(drop)
     }
 
     fn open(
@@ -126,7 +151,21 @@ impl LookupFactory for Jdbc {
         spec: &v1::Source,
         context: &LookupContext,
     ) -> Result<(Arc<dyn LookupTable>, LookupOptions)> {
-        crate::open_lookup(options, spec, context)
+        let options = JdbcOptions::read(options)?.in_job(&context.job_options);
+        let lookup = options.lookup.clone();
+        let table: Arc<dyn LookupTable> = match lookup.cache {
+            CacheKind::Full { reload } => Arc::new(WholeTable::of_source(
+                spec,
+                context,
+                reload,
+                crate::open_source,
+            )),
+            CacheKind::None | CacheKind::Partial(_) => {
+                let (schema, by) = (Arc::clone(&context.schema), context.keys.clone());
+                Arc::new(lookup::Lookup::new(options, schema, by))
+            }
+        };
+        Ok((table, lookup))
     }
 }
 

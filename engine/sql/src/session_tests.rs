@@ -1,3 +1,5 @@
+mod statements;
+
 use weir_proto::v1::operator::Kind;
 
 use crate::testing::CONNECTORS;
@@ -350,7 +352,7 @@ fn a_plan_is_not_executed_without_the_dead_letter_table_of_the_session() {
 fn each_of_flinks_statements_works_or_is_refused_by_name() {
     let folder = tempfile::tempdir().unwrap();
     let plan = format!("{}/plan.json", folder.path().display());
-    for form in crate::statements::FORMS {
+    for form in statements::FORMS {
         let mut session = session();
         // COMPILE PLAN comes before EXECUTE PLAN.
         let example = form.example.replace("plan.json", &plan);
@@ -489,7 +491,7 @@ fn a_limit_ends_its_output_only_if_all_sinks_end() {
 
 #[test]
 fn the_documentation_has_the_table_of_statements() {
-    let table = crate::statements::markdown();
+    let table = statements::markdown();
     assert!(
         include_str!("../../../docs/reference/statements.md").contains(&table),
         "docs/reference/statements.md must contain:\n{table}"

@@ -4,7 +4,6 @@ use std::io::SeekFrom;
 
 use axum::Json;
 use axum::response::{IntoResponse, Response};
-use bytes::Bytes;
 use futures::{StreamExt, stream};
 use http::Method;
 use http::request::Parts;
@@ -23,18 +22,6 @@ pub const PATH: &str = "/api/artifacts";
 const CHUNK_BYTES: u64 = 1 << 20;
 
 impl Caller {
-    /// Stores a file, so that a deployment by the same caller can name it. The result has no content.
-    pub async fn upload(&self, name: &str, content: Bytes) -> Result<v1::Artifact, Status> {
-        let artifact = v1::Artifact {
-            name: name.to_owned(),
-            sha256: crate::body::sha256(content.clone()).await,
-            size_bytes: content.len() as u64,
-            content: Vec::new(),
-        };
-        self.send(&artifact, std::io::Cursor::new(content)).await?;
-        Ok(artifact)
-    }
-
     /// If reading fails, the stream ends early, and the job manager refuses it for its size.
     async fn send(
         &self,

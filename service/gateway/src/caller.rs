@@ -3,7 +3,7 @@
 use axum::extract::FromRequestParts;
 use http::StatusCode;
 use http::request::Parts;
-use weir_access::{Identity, Principal};
+use weir_access::Identity;
 use weir_client::Client;
 
 /// An extractor for handlers. It may outlive the request.
@@ -17,11 +17,6 @@ pub struct Caller {
 }
 
 impl Caller {
-    /// Without authentication, an admin named `anonymous`.
-    pub fn principal(&self) -> &Principal {
-        self.identity.principal()
-    }
-
     /// The gateway's URL as this caller reaches it, without a trailing slash.
     pub fn base_url(&self) -> &str {
         &self.base_url

@@ -13,15 +13,17 @@ use std::time::Duration;
 use arrow::datatypes::{Schema, SchemaRef};
 use weir_connectors_api::columns::{check_metadata, partition_place};
 use weir_connectors_api::{
-    Accepts, CacheKind, CheckContext, Connection, LookupContext, LookupOptions, OptionReader,
-    SinkContext, SinkDescription,
+    Accepts, CacheKind, CheckContext, Connection, ConnectionCheck, ConnectorFactory, Location,
+    LookupContext, LookupFactory, LookupOptions, OptionClass, OptionReader, Partitioning,
+    SecretOption, SinkContext, SinkDescription, SinkFactory,
 };
-use weir_connectors_support::aws::AwsOptions;
+use weir_connectors_support::aws::{self, AwsOptions};
 use weir_dataflow::schema::decode_schema;
 use weir_dataflow::{Error, LookupTable, Result, SinkWriter};
 use weir_proto::v1;
 
 use crate::async_sink::{AsyncSink, AsyncSinkOptions, Defaults, SameKey};
+use crate::option_classes;
 use attributes::ItemDecoder;
 use item::Items;
 use lookup::Lookup;
@@ -84,19 +86,126 @@ fn key_columns(schema: &Schema, primary_key: &[u32]) -> Result<Vec<usize>> {
     Ok(key)
 }
 
-pub(crate) fn describe_sink(
-    reader: OptionReader<'_>,
-    schema: &Schema,
-    primary_key: &[u32],
-) -> Result<SinkDescription> {
-    let options = Options::read(reader)?;
-    check_metadata(SYSTEM, schema, &[])?;
-    let key = key_columns(schema, primary_key)?;
-    Items::new(schema, &key, options.ignore_nulls)?;
-    Ok(SinkDescription::new(match primary_key {
-        [] => Accepts::InsertOnly,
-        _ => Accepts::Upsert,
-    }))
+pub(crate) struct Factory;
+
+impl ConnectorFactory for Factory {
+    fn name(&self) -> &'static str {
+        "dynamodb"
+    }
+
+    fn option_classes(&self) -> Vec<OptionClass> {
+        [
+            aws::OPTION_CLASSES,
+            option_classes::REQUESTS,
+            option_classes::DYNAMODB,
+        ]
+        .concat()
+    }
+
+    fn location(&self, options: &weir_connectors_api::Options) -> Location {
+        Location::of_table("table", &["table-name"], options)
+    }
+
+    fn sink(&self) -> Option<&dyn SinkFactory> {
+        Some(self)
+    }
+
+    fn lookup(&self) -> Option<&dyn LookupFactory> {
+        Some(self)
+    }
+
+    fn refuse_source(&self) -> Option<Error> {
+        Some(refuse_scan())
+    }
+
+    fn partitioning(&self) -> Partitioning {
+        Partitioning::InRecords
+    }
+
+    fn connection_check(&self) -> Option<ConnectionCheck> {
+        Some(check_connection)
+    }
+
+    fn secrets(&self) -> Vec<SecretOption> {
+        aws::SECRETS.to_vec()
+    }
+}
+
+impl SinkFactory for Factory {
+    fn describe(
+        &self,
+        reader: OptionReader<'_>,
+        schema: &Schema,
+        primary_key: &[u32],
+    ) -> Result<SinkDescription> {
+        let options = Options::read(reader)?;
+        check_metadata(SYSTEM, schema, &[])?;
+        let key = key_columns(schema, primary_key)?;
+        Items::new(schema, &key, options.ignore_nulls)?;
+        Ok(SinkDescription::new(match primary_key {
+            [] => Accepts::InsertOnly,
+            _ => Accepts::Upsert,
+        }))
+    }
+
+    fn open(
+        &self,
+        reader: OptionReader<'_>,
+        spec: &v1::Sink,
+        context: SinkContext,
+    ) -> Result<Box<dyn SinkWriter>> {
+        let options = Options::read(reader)?;
+        let schema = &context.schema;
+        let key = key_columns(schema, &spec.primary_key)?;
+        let items = Items::new(schema, &key, options.ignore_nulls)?;
+        let key = key
+            .iter()
+            .map(|column| KeyColumn::new(schema.field(*column)));
+        let timeout = options.requests.request_timeout();
+        let connect = Table::connect(options.table, options.aws, key.collect(), timeout);
+        let sink = AsyncSink::open(
+            SYSTEM,
+            &spec.table,
+            &context,
+            options.requests,
+            items,
+            connect,
+        )?;
+        Ok(Box::new(sink))
+    }
+}
+
+impl LookupFactory for Factory {
+    fn describe(&self, reader: OptionReader<'_>, schema: &Schema, _: &[usize]) -> Result<()> {
+        let options = Options::read(reader)?;
+        if matches!(options.lookup.cache, CacheKind::Full { .. }) {
+            return Err(Error::Config(
+                "connector 'dynamodb': 'lookup.cache' = 'FULL' is not supported yet; use 'PARTIAL'"
+                    .to_owned(),
+            ));
+        }
+        ItemDecoder::new(&SchemaRef::new(schema.clone()))?;
+        Ok(())
+    }
+
+    fn open(
+        &self,
+        reader: OptionReader<'_>,
+        spec: &v1::Source,
+        context: &LookupContext,
+    ) -> Result<(Arc<dyn LookupTable>, LookupOptions)> {
+        let options = Options::read(reader)?;
+        let table = decode_schema(&spec.table_schema)?;
+        let known = |column: &u32| {
+            let name = table.field(*column as usize).name();
+            let mut by = context.keys.iter();
+            by.any(|place| context.schema.field(*place).name() == name)
+        };
+        let has_whole_key = !spec.primary_key.is_empty() && spec.primary_key.iter().all(known);
+        let (schema, by) = (Arc::clone(&context.schema), context.keys.clone());
+        let lookup = Lookup::new(options.table, options.aws, schema, by, has_whole_key);
+        Ok((Arc::new(lookup), options.lookup))
+    }
 }
 
 pub(crate) fn check_connection(
@@ -121,31 +230,6 @@ pub(crate) fn check_connection(
     ))
 }
 
-pub(crate) fn open_sink(
-    reader: OptionReader<'_>,
-    spec: &v1::Sink,
-    context: &SinkContext,
-) -> Result<Box<dyn SinkWriter>> {
-    let options = Options::read(reader)?;
-    let schema = &context.schema;
-    let key = key_columns(schema, &spec.primary_key)?;
-    let items = Items::new(schema, &key, options.ignore_nulls)?;
-    let key = key
-        .iter()
-        .map(|column| KeyColumn::new(schema.field(*column)));
-    let timeout = options.requests.request_timeout();
-    let connect = Table::connect(options.table, options.aws, key.collect(), timeout);
-    let sink = AsyncSink::open(
-        SYSTEM,
-        &spec.table,
-        context,
-        options.requests,
-        items,
-        connect,
-    )?;
-    Ok(Box::new(sink))
-}
-
 /// What is read otherwise than by key.
 pub(crate) fn refuse_scan() -> Error {
     Error::Config(
@@ -153,34 +237,4 @@ pub(crate) fn refuse_scan() -> Error {
          OF), or export the table to S3 and read it with the 'filesystem' connector"
             .to_owned(),
     )
-}
-
-pub(crate) fn describe_lookup(reader: OptionReader<'_>, schema: &Schema) -> Result<()> {
-    let options = Options::read(reader)?;
-    if matches!(options.lookup.cache, CacheKind::Full { .. }) {
-        return Err(Error::Config(
-            "connector 'dynamodb': 'lookup.cache' = 'FULL' is not supported yet; use 'PARTIAL'"
-                .to_owned(),
-        ));
-    }
-    ItemDecoder::new(&SchemaRef::new(schema.clone()))?;
-    Ok(())
-}
-
-pub(crate) fn open_lookup(
-    reader: OptionReader<'_>,
-    spec: &v1::Source,
-    context: &LookupContext,
-) -> Result<(Arc<dyn LookupTable>, LookupOptions)> {
-    let options = Options::read(reader)?;
-    let table = decode_schema(&spec.table_schema)?;
-    let known = |column: &u32| {
-        let name = table.field(*column as usize).name();
-        let mut by = context.keys.iter();
-        by.any(|place| context.schema.field(*place).name() == name)
-    };
-    let has_whole_key = !spec.primary_key.is_empty() && spec.primary_key.iter().all(known);
-    let (schema, by) = (Arc::clone(&context.schema), context.keys.clone());
-    let lookup = Lookup::new(options.table, options.aws, schema, by, has_whole_key);
-    Ok((Arc::new(lookup), options.lookup))
 }

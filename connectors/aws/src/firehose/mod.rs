@@ -8,9 +8,12 @@ use aws_sdk_firehose::types::{DeliveryStreamStatus, DeliveryStreamType, Record};
 use aws_smithy_types::Blob;
 use bytes::Bytes;
 use weir_connectors_api::columns::check_metadata;
-use weir_connectors_api::{CheckContext, Connection, OptionReader, SinkContext, SinkDescription};
+use weir_connectors_api::{
+    CheckContext, Connection, ConnectionCheck, ConnectorFactory, Location, OptionClass,
+    OptionReader, SecretOption, SinkContext, SinkDescription, SinkFactory,
+};
 use weir_connectors_formats::{EncodedRecords, Encoder, Format};
-use weir_connectors_support::aws::{AwsOptions, Class, Failure, ask_if_allowed};
+use weir_connectors_support::aws::{self, AwsOptions, Class, Failure, ask_if_allowed};
 use weir_dataflow::{Batch, Error, Result, SinkWriter};
 use weir_proto::v1;
 
@@ -19,6 +22,7 @@ use crate::async_sink::{
     AsyncSink, AsyncSinkOptions, Defaults, Destination, Encode, Entry, SameKey, Sent,
     changelog_key, letter_of_bytes, with_timeout,
 };
+use crate::option_classes;
 
 const SYSTEM: &str = "firehose";
 
@@ -65,11 +69,95 @@ impl Options {
     }
 }
 
-pub(crate) fn describe(reader: OptionReader<'_>, schema: &Schema) -> Result<SinkDescription> {
-    let options = Options::read(reader)?;
-    check_metadata(SYSTEM, schema, &[])?;
-    options.format.encoder(&SchemaRef::new(schema.clone()))?;
-    Ok(SinkDescription::new(options.format.accepts()))
+pub(crate) struct Factory;
+
+impl ConnectorFactory for Factory {
+    fn name(&self) -> &'static str {
+        "firehose"
+    }
+
+    fn option_classes(&self) -> Vec<OptionClass> {
+        [
+            aws::OPTION_CLASSES,
+            option_classes::REQUESTS,
+            option_classes::FIREHOSE,
+        ]
+        .concat()
+    }
+
+    fn location(&self, options: &weir_connectors_api::Options) -> Location {
+        Location::of_target("delivery-stream", options)
+    }
+
+    fn sink(&self) -> Option<&dyn SinkFactory> {
+        Some(self)
+    }
+
+    fn refuse_source(&self) -> Option<Error> {
+        Some(refuse_source())
+    }
+
+    fn connection_check(&self) -> Option<ConnectionCheck> {
+        Some(check_connection)
+    }
+
+    fn secrets(&self) -> Vec<SecretOption> {
+        aws::SECRETS.to_vec()
+    }
+}
+
+impl SinkFactory for Factory {
+    fn partitions_changelogs(&self) -> bool {
+        true
+    }
+
+    fn describe(
+        &self,
+        reader: OptionReader<'_>,
+        schema: &Schema,
+        _: &[u32],
+    ) -> Result<SinkDescription> {
+        let options = Options::read(reader)?;
+        check_metadata(SYSTEM, schema, &[])?;
+        options.format.encoder(&SchemaRef::new(schema.clone()))?;
+        Ok(SinkDescription::new(options.format.accepts()))
+    }
+
+    fn open(
+        &self,
+        reader: OptionReader<'_>,
+        spec: &v1::Sink,
+        context: SinkContext,
+    ) -> Result<Box<dyn SinkWriter>> {
+        let mut options = Options::read(reader)?;
+        // Only the records of a changelog have keys.
+        options.requests = options.requests.with_same_key(SameKey::Waits);
+        let key = changelog_key(&options.format, spec, &context.schema)?;
+        let records = Records {
+            encoder: options
+                .format
+                .delimited_encoder(&context.schema, options.delimiter.as_bytes())?,
+            encoded: EncodedRecords::default(),
+            delimiter: options.delimiter.into_bytes(),
+        };
+        let connect = DeliveryStream::connect(
+            options.stream,
+            options.aws,
+            options.requests.request_timeout(),
+        );
+        let sink = AsyncSink::open(
+            SYSTEM,
+            &spec.table,
+            &context,
+            options.requests,
+            records,
+            connect,
+        )?;
+        Ok(Box::new(
+            sink.ordered_by(key)
+                .after_registering(&options.format, &context),
+        ))
+    }
 }
 
 pub(crate) fn check_connection(
@@ -82,41 +170,6 @@ pub(crate) fn check_connection(
         options.stream,
         options.aws,
         timeout,
-    ))
-}
-
-pub(crate) fn open(
-    reader: OptionReader<'_>,
-    spec: &v1::Sink,
-    context: &SinkContext,
-) -> Result<Box<dyn SinkWriter>> {
-    let mut options = Options::read(reader)?;
-    // Only the records of a changelog have keys.
-    options.requests = options.requests.with_same_key(SameKey::Waits);
-    let key = changelog_key(&options.format, spec, &context.schema)?;
-    let records = Records {
-        encoder: options
-            .format
-            .delimited_encoder(&context.schema, options.delimiter.as_bytes())?,
-        encoded: EncodedRecords::default(),
-        delimiter: options.delimiter.into_bytes(),
-    };
-    let connect = DeliveryStream::connect(
-        options.stream,
-        options.aws,
-        options.requests.request_timeout(),
-    );
-    let sink = AsyncSink::open(
-        SYSTEM,
-        &spec.table,
-        context,
-        options.requests,
-        records,
-        connect,
-    )?;
-    Ok(Box::new(
-        sink.ordered_by(key)
-            .after_registering(&options.format, context),
     ))
 }
 

@@ -29,19 +29,24 @@ mod state;
 use std::sync::Arc;
 
 use arrow::datatypes::Schema;
+use bytes::Bytes;
+use weir_connectors_api::location::list;
+use weir_connectors_api::replay::Replayable;
 use weir_connectors_api::skipped_records::{check_offset, invalid_split, is_number};
 use weir_connectors_api::{
-    CheckContext, Connection, OptionReader, SourceContext, SourceDescription,
+    CheckContext, Connection, ConnectionCheck, ConnectorFactory, Location, OptionClass,
+    OptionReader, Options, Partitioning, SecretOption, SinkContext, SinkDescription, SinkFactory,
+    SourceContext, SourceDescription, SourceFactory,
 };
 use weir_connectors_formats::{Format, Layout};
+use weir_connectors_support::aws;
 use weir_connectors_support::gaps::Gap;
 use weir_dataflow::types::LogicalType;
-use weir_dataflow::{Result, SourceReader};
+use weir_dataflow::{Result, SinkWriter, SourceReader};
 use weir_proto::v1;
 
+use crate::option_classes;
 use options::SourceOptions;
-pub(crate) use sink::{describe as describe_sink, open as open_sink};
-pub(crate) use state::items_of;
 
 /// Metadata columns of a record.
 fn metadata() -> Vec<(String, LogicalType)> {
@@ -54,22 +59,182 @@ fn metadata() -> Vec<(String, LogicalType)> {
     ]
 }
 
-pub(crate) fn describe_source(
-    reader: OptionReader<'_>,
-    schema: &Schema,
-) -> Result<SourceDescription> {
-    SourceOptions::read(&reader)?;
-    sink::declare(&reader)?;
-    let format = Format::required(&reader, "")?;
-    let layout = Layout::with_partitions(&Arc::new(schema.clone()));
-    format.decoder(layout.physical(), layout.physical())?;
-    reader.finish()?;
-    Ok(SourceDescription {
-        bounded: false,
-        emits_updates: format.emits_updates(),
-        emits_upserts: false,
-        metadata: metadata(),
-    })
+pub(crate) struct Factory {
+    pub name: &'static str,
+}
+
+impl ConnectorFactory for Factory {
+    fn name(&self) -> &'static str {
+        self.name
+    }
+
+    fn option_classes(&self) -> Vec<OptionClass> {
+        [
+            aws::OPTION_CLASSES,
+            option_classes::REQUESTS,
+            option_classes::KINESIS,
+        ]
+        .concat()
+    }
+
+    fn location(&self, options: &Options) -> Location {
+        let region = options.get("aws.region").map(|region| region.trim());
+        let streams = list(options, "stream.arn").chain(list(options, "stream"));
+        Location::new(streams.map(|stream| stream_name(stream, region)), options)
+    }
+
+    fn source(&self) -> Option<&dyn SourceFactory> {
+        Some(self)
+    }
+
+    fn sink(&self) -> Option<&dyn SinkFactory> {
+        Some(self)
+    }
+
+    fn partitioning(&self) -> Partitioning {
+        Partitioning::InRecords
+    }
+
+    fn connection_check(&self) -> Option<ConnectionCheck> {
+        Some(check_connection)
+    }
+
+    fn secrets(&self) -> Vec<SecretOption> {
+        aws::SECRETS.to_vec()
+    }
+}
+
+/// The same for a stream's ARN, and for its name and region.
+fn stream_name(written: &str, region: Option<&str>) -> String {
+    let parts: Vec<&str> = written.splitn(6, ':').collect();
+    let (name, region) = match parts[..] {
+        ["arn", _, _, region, _, resource] => {
+            (resource.trim_start_matches("stream/"), Some(region))
+        }
+        _ => (written, region),
+    };
+    match region {
+        Some(region) => format!("stream '{name}' in {region}"),
+        None => format!("stream '{name}'"),
+    }
+}
+
+impl SourceFactory for Factory {
+    fn describe(
+        &self,
+        reader: OptionReader<'_>,
+        schema: &Schema,
+        _: &[u32],
+    ) -> Result<SourceDescription> {
+        SourceOptions::read(&reader)?;
+        sink::declare(&reader)?;
+        let format = Format::required(&reader, "")?;
+        let layout = Layout::with_partitions(&Arc::new(schema.clone()));
+        format.decoder(layout.physical(), layout.physical())?;
+        reader.finish()?;
+        Ok(SourceDescription {
+            bounded: false,
+            emits_updates: format.emits_updates(),
+            emits_upserts: false,
+            metadata: metadata(),
+        })
+    }
+
+    fn open(
+        &self,
+        reader: OptionReader<'_>,
+        spec: &v1::Source,
+        context: SourceContext,
+    ) -> Result<Box<dyn SourceReader>> {
+        Ok(Box::new(source::KinesisSource::open(
+            reader, spec, &context,
+        )?))
+    }
+
+    /// A subscription to a consumer would also end that of the job which uses it.
+    fn disable_side_effects(&self, options: &mut Options) {
+        options.remove("scan.stream.recordpublisher");
+        options.insert("source.reader.type".to_owned(), "POLLING".to_owned());
+    }
+
+    fn reports_quiet_splits(&self) -> bool {
+        true
+    }
+
+    fn idle_timeout_ms(&self, options: &OptionReader<'_>) -> Result<Option<u64>> {
+        legacy::idle_timeout_ms(options)
+    }
+
+    fn alignment(&self, options: &OptionReader<'_>) -> Result<Option<v1::WatermarkAlignment>> {
+        legacy::alignment(options)
+    }
+
+    fn check_skipped_record(
+        &self,
+        reader: OptionReader<'_>,
+        _: &v1::Source,
+        position: &v1::RecordPosition,
+    ) -> Result<()> {
+        if !position
+            .split
+            .strip_prefix("shardId-")
+            .is_some_and(is_number)
+        {
+            return Err(invalid_split(
+                &position.split,
+                "a shard ID, such as 'shardId-000000000000'",
+            ));
+        }
+        if Gap::of(position).is_some() {
+            return Ok(());
+        }
+        Format::required(&reader, "")?.check_skippable()?;
+        let expected =
+            "the record's sequence number, and after a colon its index in an aggregated record";
+        match position.offset.split_once(':') {
+            Some((number, index)) => {
+                check_offset::<String>(number, expected).and(check_offset::<usize>(index, expected))
+            }
+            None => check_offset::<String>(&position.offset, expected),
+        }
+    }
+
+    fn replayable(&self, _: &v1::Source) -> Replayable {
+        Replayable::Exactly
+    }
+
+    fn positions_of(&self, name: &str, positions: &[Bytes]) -> Option<Vec<Bytes>> {
+        // See `stream_name`. The name of a stream has no quotes.
+        state::items_of(name.split('\'').nth(1)?, positions)
+    }
+
+    fn flink_starts(&self, positions: &[Bytes]) -> Result<Vec<v1::SourceStart>> {
+        flink_start::starts(positions)
+    }
+}
+
+impl SinkFactory for Factory {
+    fn partitions_changelogs(&self) -> bool {
+        true
+    }
+
+    fn describe(
+        &self,
+        options: OptionReader<'_>,
+        schema: &Schema,
+        _: &[u32],
+    ) -> Result<SinkDescription> {
+        sink::describe(options, schema)
+    }
+
+    fn open(
+        &self,
+        options: OptionReader<'_>,
+        spec: &v1::Sink,
+        context: SinkContext,
+    ) -> Result<Box<dyn SinkWriter>> {
+        sink::open(options, spec, &context)
+    }
 }
 
 pub(crate) fn check_connection(
@@ -87,42 +252,4 @@ pub(crate) fn check_connection(
         }
         Ok(())
     })
-}
-
-pub(crate) fn check_skipped_record(
-    reader: &OptionReader<'_>,
-    position: &v1::RecordPosition,
-) -> Result<()> {
-    if !position
-        .split
-        .strip_prefix("shardId-")
-        .is_some_and(is_number)
-    {
-        return Err(invalid_split(
-            &position.split,
-            "a shard ID, such as 'shardId-000000000000'",
-        ));
-    }
-    if Gap::of(position).is_some() {
-        return Ok(());
-    }
-    Format::required(reader, "")?.check_skippable()?;
-    let expected =
-        "the record's sequence number, and after a colon its index in an aggregated record";
-    match position.offset.split_once(':') {
-        Some((number, index)) => {
-            check_offset::<String>(number, expected).and(check_offset::<usize>(index, expected))
-        }
-        None => check_offset::<String>(&position.offset, expected),
-    }
-}
-
-pub(crate) fn open_source(
-    reader: OptionReader<'_>,
-    spec: &v1::Source,
-    context: &SourceContext,
-) -> Result<Box<dyn SourceReader>> {
-    Ok(Box::new(source::KinesisSource::open(
-        reader, spec, context,
-    )?))
 }

@@ -7,13 +7,17 @@ use std::time::Duration;
 
 use arrow::datatypes::{Schema, SchemaRef};
 use weir_connectors_api::columns::check_metadata;
-use weir_connectors_api::{CheckContext, Connection, OptionReader, SinkContext, SinkDescription};
+use weir_connectors_api::{
+    CheckContext, Connection, ConnectionCheck, ConnectorFactory, Location, OptionClass,
+    OptionReader, SecretOption, SinkContext, SinkDescription, SinkFactory,
+};
 use weir_connectors_formats::Format;
-use weir_connectors_support::aws::AwsOptions;
+use weir_connectors_support::aws::{self, AwsOptions};
 use weir_dataflow::{Error, Result, SinkWriter};
 use weir_proto::v1;
 
 use crate::async_sink::{AsyncSink, AsyncSinkOptions, Defaults, Numbers, changelog_key};
+use crate::option_classes;
 use function::Function;
 use message::Messages;
 
@@ -115,11 +119,75 @@ impl Options {
     }
 }
 
-pub(crate) fn describe(reader: OptionReader<'_>, schema: &Schema) -> Result<SinkDescription> {
-    let options = Options::read(reader)?;
-    check_metadata(SYSTEM, schema, &[])?;
-    options.messages(&SchemaRef::new(schema.clone()), Numbers::default())?;
-    Ok(SinkDescription::new(options.format.accepts()))
+pub(crate) struct Factory;
+
+impl ConnectorFactory for Factory {
+    fn name(&self) -> &'static str {
+        "lambda"
+    }
+
+    fn option_classes(&self) -> Vec<OptionClass> {
+        [
+            aws::OPTION_CLASSES,
+            option_classes::REQUESTS,
+            option_classes::LAMBDA,
+        ]
+        .concat()
+    }
+
+    fn location(&self, options: &weir_connectors_api::Options) -> Location {
+        Location::of_target("function-name", options)
+    }
+
+    fn sink(&self) -> Option<&dyn SinkFactory> {
+        Some(self)
+    }
+
+    fn connection_check(&self) -> Option<ConnectionCheck> {
+        Some(check_connection)
+    }
+
+    fn secrets(&self) -> Vec<SecretOption> {
+        aws::SECRETS.to_vec()
+    }
+}
+
+impl SinkFactory for Factory {
+    fn partitions_changelogs(&self) -> bool {
+        true
+    }
+
+    fn commits_rows(&self) -> bool {
+        false
+    }
+
+    fn describe(
+        &self,
+        reader: OptionReader<'_>,
+        schema: &Schema,
+        _: &[u32],
+    ) -> Result<SinkDescription> {
+        let options = Options::read(reader)?;
+        check_metadata(SYSTEM, schema, &[])?;
+        options.messages(&SchemaRef::new(schema.clone()), Numbers::default())?;
+        Ok(SinkDescription::new(options.format.accepts()))
+    }
+
+    fn open(
+        &self,
+        reader: OptionReader<'_>,
+        spec: &v1::Sink,
+        context: SinkContext,
+    ) -> Result<Box<dyn SinkWriter>> {
+        let options = Options::read(reader)?;
+        let messages = options.messages(&context.schema, Numbers::new(&context.info))?;
+        let key = changelog_key(&options.format, spec, &context.schema)?;
+        let timeout = options.requests.request_timeout();
+        let connect = Function::connect(options.invocation, options.aws, timeout);
+        let requests = options.requests;
+        let sink = AsyncSink::open(SYSTEM, &spec.table, &context, requests, messages, connect)?;
+        Ok(Box::new(sink.ordered_by(key)))
+    }
 }
 
 pub(crate) fn check_connection(
@@ -129,19 +197,4 @@ pub(crate) fn check_connection(
     let options = Options::read(reader)?;
     let timeout = options.requests.request_timeout();
     context.wait(Function::connect(options.invocation, options.aws, timeout))
-}
-
-pub(crate) fn open(
-    reader: OptionReader<'_>,
-    spec: &v1::Sink,
-    context: &SinkContext,
-) -> Result<Box<dyn SinkWriter>> {
-    let options = Options::read(reader)?;
-    let messages = options.messages(&context.schema, Numbers::new(&context.info))?;
-    let key = changelog_key(&options.format, spec, &context.schema)?;
-    let timeout = options.requests.request_timeout();
-    let connect = Function::connect(options.invocation, options.aws, timeout);
-    let requests = options.requests;
-    let sink = AsyncSink::open(SYSTEM, &spec.table, context, requests, messages, connect)?;
-    Ok(Box::new(sink.ordered_by(key)))
 }

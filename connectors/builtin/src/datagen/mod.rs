@@ -3,29 +3,116 @@
 
 mod columns;
 mod faker;
-pub(crate) mod lookup;
+mod lookup;
 mod nested;
 mod options;
 mod source;
 
+use std::sync::Arc;
+
 use arrow::datatypes::{FieldRef, Schema};
-use weir_connectors_api::{OptionReader, SourceContext, SourceDescription};
+use weir_connectors_api::replay::Replayable;
+use weir_connectors_api::{
+    ConnectorFactory, LookupContext, LookupFactory, LookupOptions, OptionClass, OptionReader,
+    Partitioning, SourceContext, SourceDescription, SourceFactory,
+};
 use weir_dataflow::schema::decode_schema;
-use weir_dataflow::{Result, SourceReader};
+use weir_dataflow::{LookupTable, Result, SourceReader};
 use weir_proto::v1;
 
-pub(crate) fn describe(reader: OptionReader<'_>, schema: &Schema) -> Result<SourceDescription> {
-    let options = options::DatagenOptions::read(reader, schema)?;
-    Ok(SourceDescription {
-        bounded: options.rows.is_some(),
-        emits_updates: false,
-        emits_upserts: false,
-        metadata: Vec::new(),
-    })
+use crate::option_classes;
+
+pub(crate) const FAKER: &str = "faker";
+
+pub(crate) struct Factory {
+    pub name: &'static str,
+}
+
+impl ConnectorFactory for Factory {
+    fn name(&self) -> &'static str {
+        self.name
+    }
+
+    fn option_classes(&self) -> Vec<OptionClass> {
+        option_classes::GENERATOR.to_vec()
+    }
+
+    fn source(&self) -> Option<&dyn SourceFactory> {
+        Some(self)
+    }
+
+    fn lookup(&self) -> Option<&dyn LookupFactory> {
+        (self.name == FAKER).then_some(self)
+    }
+
+    /// Scripts for AWS have PARTITIONED BY, which has no effect on generated rows.
+    fn partitioning(&self) -> Partitioning {
+        Partitioning::InRecords
+    }
+}
+
+impl SourceFactory for Factory {
+    fn describe(
+        &self,
+        reader: OptionReader<'_>,
+        schema: &Schema,
+        _: &[u32],
+    ) -> Result<SourceDescription> {
+        let options = options::DatagenOptions::read(reader, schema)?;
+        Ok(SourceDescription {
+            bounded: options.rows.is_some(),
+            emits_updates: false,
+            emits_upserts: false,
+            metadata: Vec::new(),
+        })
+    }
+
+    fn open(
+        &self,
+        reader: OptionReader<'_>,
+        spec: &v1::Source,
+        context: SourceContext,
+    ) -> Result<Box<dyn SourceReader>> {
+        let table = if spec.table_schema.is_empty() {
+            context.schema.clone()
+        } else {
+            decode_schema(&spec.table_schema)?
+        };
+        let mut options = options::DatagenOptions::read(reader, &table)?;
+        let rules = context.schema.fields().iter().map(|field| {
+            let index = table.index_of(field.name())?;
+            Ok(options.columns[index].clone())
+        });
+        options.columns = rules.collect::<Result<_>>()?;
+        Ok(Box::new(source::DatagenSource::open(options, context)?))
+    }
+
+    fn replayable(&self, spec: &v1::Source) -> Replayable {
+        if self.name != FAKER && is_repeatable(spec) {
+            Replayable::Exactly
+        } else {
+            Replayable::Approximately
+        }
+    }
+}
+
+impl LookupFactory for Factory {
+    fn describe(&self, options: OptionReader<'_>, schema: &Schema, _: &[usize]) -> Result<()> {
+        lookup::describe(options, schema)
+    }
+
+    fn open(
+        &self,
+        options: OptionReader<'_>,
+        _: &v1::Source,
+        context: &LookupContext,
+    ) -> Result<(Arc<dyn LookupTable>, LookupOptions)> {
+        lookup::open(options, context)
+    }
 }
 
 /// Whether another job would read the same rows. Random values depend on the job, and times on the clock.
-pub(crate) fn is_repeatable(spec: &v1::Source) -> bool {
+fn is_repeatable(spec: &v1::Source) -> bool {
     let is_sequence = |field: &FieldRef| {
         let option = |name: &str| spec.options.get(&format!("fields.{}.{name}", field.name()));
         option("kind").is_some_and(|kind| kind.eq_ignore_ascii_case("sequence"))
@@ -33,23 +120,4 @@ pub(crate) fn is_repeatable(spec: &v1::Source) -> bool {
             && option("expression").is_none()
     };
     decode_schema(&spec.read_schema).is_ok_and(|read| read.fields().iter().all(is_sequence))
-}
-
-pub(crate) fn open(
-    reader: OptionReader<'_>,
-    spec: &v1::Source,
-    context: SourceContext,
-) -> Result<Box<dyn SourceReader>> {
-    let table = if spec.table_schema.is_empty() {
-        context.schema.clone()
-    } else {
-        decode_schema(&spec.table_schema)?
-    };
-    let mut options = options::DatagenOptions::read(reader, &table)?;
-    let rules = context.schema.fields().iter().map(|field| {
-        let index = table.index_of(field.name())?;
-        Ok(options.columns[index].clone())
-    });
-    options.columns = rules.collect::<Result<_>>()?;
-    Ok(Box::new(source::DatagenSource::open(options, context)?))
 }

@@ -1,20 +1,16 @@
-//! Splits of the generator: block b of rows belongs to split b % splits, the split to subtask split % parallelism.
+//! The reader of 'datagen' and 'faker'.
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
 use weir_common::clock::Clock;
 use weir_common::key_group::hash_key;
 use weir_connectors_api::SourceContext;
 use weir_connectors_support::pace::Pacer;
-use weir_connectors_support::split_state;
-use weir_dataflow::{Batch, Error, Result, SourceEvent, SourceReader};
+use weir_dataflow::{Batch, Result, SourceEvent, SourceReader};
 
 use super::columns::Generator;
 use super::options::{DatagenOptions, row_bytes};
-use crate::replay::Limit;
+use crate::splits::{Split, Splits};
 
-/// More splits than subtasks leave room for a higher parallelism later.
-const LEAST_SPLITS: u32 = 8;
 /// Rows of a block at most.
 const BLOCK: u64 = 1024;
 /// Of a batch at most, unless a single row has more.
@@ -22,83 +18,25 @@ const BATCH_BYTES: usize = 16 << 20;
 /// Each split gets a turn so many times a second.
 const TURNS_PER_SECOND: u64 = 20;
 
-#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
-struct SplitState {
-    split: u32,
-    splits: u32,
-    block: u64,
-    /// Number of the next row of this split.
-    next: u64,
-}
-
-impl SplitState {
-    fn rewound(&self) -> Self {
-        Self {
-            next: u64::from(self.split) * self.block,
-            ..*self
-        }
-    }
-
-    fn block_end(&self) -> u64 {
-        (self.next / self.block + 1) * self.block
-    }
-
-    /// Moves `next` behind `rows` rows, which lie in one block.
-    fn advance(&mut self, rows: u64) {
-        self.next += rows;
-        if self.next.is_multiple_of(self.block) {
-            self.next += self.block * u64::from(self.splits - 1);
-        }
-    }
-}
-
 pub(super) struct DatagenSource {
     generator: Generator,
     /// Rows of a batch at most.
     batch_rows: u64,
     row_limit: u64,
     has_remainder: bool,
-    end: u64,
-    splits: Vec<SplitState>,
-    announced: usize,
+    splits: Splits,
     finished: Vec<u32>,
-    limit: Limit,
     /// A replay is not paced.
     pacer: Option<Pacer>,
-    /// Row from which on the pacer counts.
-    start: u64,
     clock: Clock,
 }
 
 impl DatagenSource {
     pub fn open(options: DatagenOptions, context: SourceContext) -> Result<Self> {
-        let info = &context.info;
-        let positions = context
-            .replay
-            .as_ref()
-            .and_then(|replay| replay.limit.as_ref());
-        let limits = positions
-            .map(|limit| restored_states(&limit.items))
-            .transpose()?;
-        let all = match &limits {
-            _ if !context.restored.is_empty() => restored_states(&context.restored)?,
-            // The limit's splits and blocks, which this job might choose differently.
-            Some(limits) if !limits.is_empty() => limits.iter().map(SplitState::rewound).collect(),
-            _ => first_states(&options, info.parallelism.max(1)),
-        };
-        let limit = match limits {
-            Some(limits) => Limit::Rows(
-                limits
-                    .iter()
-                    .map(|state| (state.split, state.next))
-                    .collect(),
-            ),
-            None if context.replay.is_some() => {
-                Limit::existing(options.rows, options.rows_per_second)
-            }
-            None => Limit::None,
-        };
-        let start = all.iter().map(|state| state.next).min().unwrap_or(0);
+        let (count, rate) = (Split::default_count(&context), options.rows_per_second);
+        let block = (rate / TURNS_PER_SECOND / u64::from(count)).clamp(1, BLOCK);
+        let first = Split::all(count, block, None);
+        let splits = Splits::open("datagen", &context, first, options.rows, rate)?;
         let pacer = Pacer::new(
             options.rows_per_second,
             context.clock.clone(),
@@ -113,96 +51,35 @@ impl DatagenSource {
             generator: Generator {
                 schema: context.schema.clone(),
                 rules: options.columns,
-                seed: hash_key(info.job.as_str().as_bytes()),
+                seed: hash_key(context.info.job.as_str().as_bytes()),
             },
-            end: options.rows.unwrap_or(u64::MAX / 4),
-            splits: all
-                .into_iter()
-                .filter(|state| state.split % info.parallelism == info.subtask)
-                .collect(),
-            announced: 0,
+            splits,
             finished: Vec::new(),
-            limit,
             pacer: context.replay.is_none().then_some(pacer),
-            start,
             clock: context.clock,
         })
     }
-
-    /// The split whose turn it is: the one that is furthest behind.
-    fn next_split(&self) -> Option<usize> {
-        let open = self
-            .splits
-            .iter()
-            .enumerate()
-            .filter(|(_, state)| state.next < self.end.min(self.limit.of(state.split)));
-        open.min_by_key(|(_, state)| state.next)
-            .map(|(index, _)| index)
-    }
-}
-
-fn first_states(options: &DatagenOptions, parallelism: u32) -> Vec<SplitState> {
-    let splits = LEAST_SPLITS
-        .max(2 * parallelism)
-        .next_multiple_of(parallelism);
-    let block = (options.rows_per_second / TURNS_PER_SECOND / u64::from(splits)).clamp(1, BLOCK);
-    (0..splits)
-        .map(|split| SplitState {
-            split,
-            splits,
-            block,
-            next: u64::from(split) * block,
-        })
-        .collect()
-}
-
-fn restored_states(items: &[Bytes]) -> Result<Vec<SplitState>> {
-    let states = items
-        .iter()
-        .map(|item| split_state::decode::<SplitState>("datagen", item))
-        .collect::<Result<Vec<_>>>()?;
-    let broken = states
-        .iter()
-        .any(|state| state.block == 0 || state.splits as usize != states.len());
-    if broken {
-        return Err(Error::Restore(format!(
-            "connector 'datagen': the snapshot's split state is incomplete or corrupt ({} splits \
-             found)",
-            states.len()
-        )));
-    }
-    Ok(states)
 }
 
 impl SourceReader for DatagenSource {
     fn poll(&mut self) -> Result<SourceEvent> {
-        if let Some(state) = self.splits.get(self.announced) {
-            self.announced += 1;
-            return Ok(SourceEvent::SplitStarted(state.split));
+        if let Some(event) = self.splits.announce() {
+            return Ok(event);
         }
         if let Some(split) = self.finished.pop() {
             return Ok(SourceEvent::SplitFinished(split));
         }
-        let Some(index) = self.next_split() else {
-            let has_ended = self.splits.iter().all(|state| state.next >= self.end);
-            return Ok(if has_ended {
+        let Some((index, stop)) = self.splits.turn() else {
+            return Ok(if self.splits.have_ended() {
                 SourceEvent::EndOfData
             } else {
                 SourceEvent::Pending
             });
         };
-        let allowed = self
-            .start
-            .saturating_add(self.pacer.as_ref().map_or(u64::MAX, Pacer::allowed))
-            .min(self.end);
-        let Some(state) = self.splits.get_mut(index) else {
-            return Ok(SourceEvent::EndOfData);
-        };
-        let until = state
-            .block_end()
-            .min(allowed)
-            .min(self.limit.of(state.split));
-        let until = until.min(state.next + self.batch_rows);
+        let allowed = self.pacer.as_ref().map_or(u64::MAX, Pacer::allowed);
+        let allowed = self.splits.start.saturating_add(allowed);
+        let state = &mut self.splits.own[index];
+        let until = stop.min(allowed).min(state.next + self.batch_rows);
         if let Some(pacer) = &mut self.pacer
             && until <= state.next
         {
@@ -215,7 +92,7 @@ impl SourceReader for DatagenSource {
             .generator
             .batch(state.next, rows as usize, self.clock.now_ms())?;
         state.advance(rows);
-        if state.next >= self.end {
+        if state.next >= self.splits.end {
             self.finished.push(split);
         }
         Ok(SourceEvent::Batch {
@@ -233,13 +110,11 @@ impl SourceReader for DatagenSource {
     }
 
     fn has_reached_limit(&self) -> bool {
-        self.splits
-            .iter()
-            .all(|state| state.next >= self.end.min(self.limit.of(state.split)))
+        self.splits.turn().is_none()
     }
 
     fn snapshot(&mut self, _: u64) -> Result<Vec<Bytes>> {
-        self.splits.iter().map(split_state::encode).collect()
+        self.splits.snapshot()
     }
 }
 
@@ -359,10 +234,8 @@ mod tests {
     #[test]
     fn an_option_of_no_column_is_refused() {
         let options = weir_connectors_api::testing::options(&[("row-per-second", "1")]);
-        let error = super::super::describe(
-            weir_connectors_api::OptionReader::new("datagen", &options),
-            &schema(&[]),
-        );
+        let reader = weir_connectors_api::OptionReader::new("datagen", &options);
+        let error = DatagenOptions::read(reader, &schema(&[])).map(drop);
         assert!(error.unwrap_err().to_string().contains("rows-per-second"));
     }
 }

@@ -13,27 +13,62 @@ mod tests;
 mod text;
 
 use arrow::datatypes::Schema;
-use weir_connectors_api::{OptionReader, SourceContext, SourceDescription};
+use weir_connectors_api::replay::Replayable;
+use weir_connectors_api::{
+    ConnectorFactory, OptionClass, OptionReader, SourceContext, SourceDescription, SourceFactory,
+};
 use weir_dataflow::{Result, SourceReader};
+use weir_proto::v1;
 
 use columns::Plan;
 use options::NexmarkOptions;
 
-pub(crate) fn describe(options: OptionReader<'_>, schema: &Schema) -> Result<SourceDescription> {
-    let options = NexmarkOptions::read(options)?;
-    Plan::new(schema)?;
-    Ok(SourceDescription {
-        bounded: options.events.is_some(),
-        emits_updates: false,
-        emits_upserts: false,
-        metadata: Vec::new(),
-    })
+use crate::option_classes;
+
+pub(crate) struct Factory;
+
+impl ConnectorFactory for Factory {
+    fn name(&self) -> &'static str {
+        "nexmark"
+    }
+
+    fn option_classes(&self) -> Vec<OptionClass> {
+        option_classes::NEXMARK.to_vec()
+    }
+
+    fn source(&self) -> Option<&dyn SourceFactory> {
+        Some(self)
+    }
 }
 
-pub(crate) fn open(
-    options: OptionReader<'_>,
-    context: SourceContext,
-) -> Result<Box<dyn SourceReader>> {
-    let options = NexmarkOptions::read(options)?;
-    Ok(Box::new(source::NexmarkReader::open(options, context)?))
+impl SourceFactory for Factory {
+    fn describe(
+        &self,
+        options: OptionReader<'_>,
+        schema: &Schema,
+        _: &[u32],
+    ) -> Result<SourceDescription> {
+        let options = NexmarkOptions::read(options)?;
+        Plan::new(schema)?;
+        Ok(SourceDescription {
+            bounded: options.events.is_some(),
+            emits_updates: false,
+            emits_upserts: false,
+            metadata: Vec::new(),
+        })
+    }
+
+    fn open(
+        &self,
+        options: OptionReader<'_>,
+        _: &v1::Source,
+        context: SourceContext,
+    ) -> Result<Box<dyn SourceReader>> {
+        let options = NexmarkOptions::read(options)?;
+        Ok(Box::new(source::NexmarkReader::open(options, context)?))
+    }
+
+    fn replayable(&self, _: &v1::Source) -> Replayable {
+        Replayable::Exactly
+    }
 }

@@ -7,8 +7,15 @@ mod source;
 
 use arrow::datatypes::Schema;
 use weir_connectors_api::columns::check_metadata;
-use weir_connectors_api::{OptionReader, SourceContext, SourceDescription};
+use weir_connectors_api::replay::Replayable;
+use weir_connectors_api::{
+    ConnectorFactory, LocalPath, Location, OptionClass, OptionReader, Options, SourceContext,
+    SourceDescription, SourceFactory,
+};
 use weir_dataflow::{Result, SourceReader};
+use weir_proto::v1;
+
+use crate::option_classes;
 
 /// Of a table.
 struct SavepointOptions {
@@ -35,21 +42,62 @@ fn read(options: OptionReader<'_>) -> Result<SavepointOptions> {
     Ok(read)
 }
 
-pub(crate) fn describe(options: OptionReader<'_>, schema: &Schema) -> Result<SourceDescription> {
-    read(options)?;
-    check_metadata("savepoint", schema, &[])?;
-    Ok(SourceDescription {
-        bounded: true,
-        emits_updates: false,
-        emits_upserts: false,
-        metadata: Vec::new(),
-    })
+pub(crate) struct Factory;
+
+impl ConnectorFactory for Factory {
+    fn name(&self) -> &'static str {
+        "savepoint"
+    }
+
+    fn supports_variant(&self) -> bool {
+        true
+    }
+
+    fn option_classes(&self) -> Vec<OptionClass> {
+        option_classes::SAVEPOINT.to_vec()
+    }
+
+    fn location(&self, options: &Options) -> Location {
+        Location::of_directory(options)
+    }
+
+    fn source(&self) -> Option<&dyn SourceFactory> {
+        Some(self)
+    }
+
+    fn local_paths(&self, key: &str, value: &str) -> Vec<LocalPath> {
+        Vec::from_iter((key == "path").then(|| LocalPath::Snapshot(value.to_owned())))
+    }
 }
 
-pub(crate) fn open(
-    options: OptionReader<'_>,
-    context: SourceContext,
-) -> Result<Box<dyn SourceReader>> {
-    let options = read(options)?;
-    Ok(Box::new(source::open(options, context)?))
+impl SourceFactory for Factory {
+    fn describe(
+        &self,
+        options: OptionReader<'_>,
+        schema: &Schema,
+        _: &[u32],
+    ) -> Result<SourceDescription> {
+        read(options)?;
+        check_metadata("savepoint", schema, &[])?;
+        Ok(SourceDescription {
+            bounded: true,
+            emits_updates: false,
+            emits_upserts: false,
+            metadata: Vec::new(),
+        })
+    }
+
+    fn open(
+        &self,
+        options: OptionReader<'_>,
+        _: &v1::Source,
+        context: SourceContext,
+    ) -> Result<Box<dyn SourceReader>> {
+        let options = read(options)?;
+        Ok(Box::new(source::open(options, context)?))
+    }
+
+    fn replayable(&self, _: &v1::Source) -> Replayable {
+        Replayable::Approximately
+    }
 }
