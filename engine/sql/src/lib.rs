@@ -35,7 +35,6 @@ mod session_tests;
 mod split;
 mod stack;
 pub mod statement;
-pub mod statements;
 mod submitted;
 mod suggest;
 #[cfg(test)]
