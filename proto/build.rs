@@ -10,7 +10,12 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     println!("cargo:rerun-if-changed=weir");
     let descriptors = protox::compile(&files, ["."])?;
     let out = std::path::PathBuf::from(std::env::var("OUT_DIR")?);
-    std::fs::write(out.join("descriptors.bin"), descriptors.encode_to_vec())?;
+    // Every client decodes these at its start, and comments would be most of that work.
+    let mut embedded = descriptors.clone();
+    for file in &mut embedded.file {
+        file.source_code_info = None;
+    }
+    std::fs::write(out.join("descriptors.bin"), embedded.encode_to_vec())?;
     tonic_prost_build::configure()
         .bytes(".weir.v1.BatchData")
         .bytes(".weir.v1.OperatorState")
