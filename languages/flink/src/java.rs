@@ -172,6 +172,22 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_missing_or_old_installation_is_named() {
+        let old = installation("11.0.22");
+        for (home, expected) in [
+            (Path::new("/no/java"), ["java.home", "/no/java"]),
+            (old.path(), ["Java 17 or later", "is Java 11"]),
+        ] {
+            let config = JavaConfig {
+                home: Some(home.to_owned()),
+                ..JavaConfig::default()
+            };
+            let error = Java::locate(&config).await.unwrap_err().to_string();
+            assert!(expected.iter().all(|part| error.contains(part)), "{error}");
+        }
+    }
+
+    #[tokio::test]
     async fn a_shim_is_asked_for_the_real_installation() {
         let real = installation("21.0.2");
         let shims = tempfile::tempdir().unwrap();

@@ -150,6 +150,13 @@ mod tests {
     }
 
     #[test]
+    fn an_unsupported_request_lists_the_lines() {
+        let error = Line::choose("3.1", None).unwrap_err().to_string();
+        let parts = ["3.1", "1.20", "2.3"];
+        assert!(parts.iter().all(|part| error.contains(part)), "{error}");
+    }
+
+    #[test]
     fn a_request_takes_precedence_and_a_different_version_gets_a_notice() {
         let choose = |requested, built_for| {
             let choice = Line::choose(requested, built_for).unwrap();

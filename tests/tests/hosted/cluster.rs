@@ -170,6 +170,7 @@ fn a_failing_worker_restarts_only_its_job_and_names_the_cause() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_worker_exports_metrics_and_logs_and_is_killed_if_it_ignores_cancellation() {
     let (directory, line) = (tempfile::tempdir().unwrap(), "1.20");
     let address = format!("127.0.0.1:{}", free_port());
@@ -288,6 +289,7 @@ fn workers_follow_their_task_manager_through_freezes_drains_and_kills() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_task_manager_without_java_says_so() {
     let (directory, line) = (tempfile::tempdir().unwrap(), "1.20");
     let mut options = options(directory.path(), 1, 1, 1);

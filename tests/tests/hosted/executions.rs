@@ -273,6 +273,7 @@ async fn on_slots() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long: make test-full"]
 async fn in_a_worker() {
     hosted::library(LINE);
     let (cluster, _process) = Cluster::of_process().await;
@@ -280,6 +281,7 @@ async fn in_a_worker() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long: make test-full"]
 async fn in_the_jvm() {
     hosted::library(LINE);
     let graph = {

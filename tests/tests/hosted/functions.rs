@@ -114,6 +114,7 @@ fn check_types(line: &str) {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn every_type_survives_a_function() {
     check_types("2.3");
 }
@@ -165,14 +166,14 @@ fn a_result_type_that_depends_on_nullability_is_left_to_flink() {
 
 #[test]
 fn overloads_table_functions_and_nulls_work() {
-    assert_eq!(sorted(run("weir", CALLS, "2.3").fine()), CALL_RESULTS);
+    assert_eq!(sorted(run("weir", CALLS, "1.20").fine()), CALL_RESULTS);
 }
 
 #[test]
 #[ignore = "long: make test-full"]
 fn both_planners_and_flink_versions_give_the_same_rows() {
     check_types("1.20");
-    assert_eq!(sorted(run("weir", CALLS, "1.20").fine()), CALL_RESULTS);
+    assert_eq!(sorted(run("weir", CALLS, "2.3").fine()), CALL_RESULTS);
     for line in LINES {
         assert_eq!(
             sorted(run("flink", CALLS, line).fine()),
@@ -183,6 +184,7 @@ fn both_planners_and_flink_versions_give_the_same_rows() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn an_exception_fails_the_job_unless_it_has_a_dead_letter_table() {
     let query = faulty_query("throws");
     run("weir", &query, "2.3").refuses(&["'faulty'", "no such customer", "Functions.java"]);
@@ -206,6 +208,7 @@ fn an_exception_fails_the_job_unless_it_has_a_dead_letter_table() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_decimal_result_that_is_too_large_fails_its_row() {
     let (letters, texts) = (Letters::create(), "(VALUES ('1.005'), ('1000')) t(s)");
     let script = format!(
@@ -256,6 +259,7 @@ fn the_end_of_a_worker_is_explained() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn the_example_runs_natively_and_passes_its_test() {
     let directory = tempfile::tempdir().unwrap();
     fs::copy(jar(EXAMPLE, "2.3"), directory.path().join("functions.jar")).unwrap();

@@ -208,7 +208,7 @@ fn a_copied_library_needs_neither_the_network_nor_write_access() {
 }
 
 #[test]
-fn a_missing_or_old_java_and_an_unknown_flink_version_are_named() {
+fn a_missing_java_and_an_unknown_flink_version_are_named() {
     let home = tempfile::tempdir().unwrap();
     let install = |variable: &str, value: &Path| {
         finish(
@@ -224,10 +224,6 @@ fn a_missing_or_old_java_and_an_unknown_flink_version_are_named() {
         "JAVA_HOME",
     ]);
     install("JAVA_HOME", home.path()).refuses(&["JAVA_HOME is", "not a Java installation"]);
-    fs::create_dir(home.path().join("bin")).unwrap();
-    fs::write(home.path().join("bin/java"), "").unwrap();
-    fs::write(home.path().join("release"), "JAVA_VERSION=\"11.0.22\"\n").unwrap();
-    install("WEIR_JAVA__HOME", home.path()).refuses(&["Java 17 or later", "is Java 11"]);
 
     let said = finish(weir().args(["flink", "install", "3.0"]));
     assert_eq!(said.code, Some(2));

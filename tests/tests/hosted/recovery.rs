@@ -253,11 +253,13 @@ fn stored_savepoints_resume_with_their_sink(line: &str) {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn stored_savepoints_resume_with_their_sink_on_flink_1_20() {
     stored_savepoints_resume_with_their_sink("1.20");
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn stored_savepoints_resume_with_their_sink_on_flink_2_3() {
     stored_savepoints_resume_with_their_sink("2.3");
 }

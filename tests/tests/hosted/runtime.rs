@@ -64,6 +64,7 @@ fn finished_branches_follow_flinks_rules(line: &str) {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn finished_branches_follow_flinks_rules_on_flink_1_20() {
     finished_branches_follow_flinks_rules("1.20");
 }

@@ -66,6 +66,7 @@ fn broadcast_state_needs_twice_its_size_on_the_heap_as_in_flink() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn state_v2_has_a_time_to_live() {
     let said = hosted::finish(&mut job("AsyncExpiry", "2.3"));
     assert_eq!(rows(said.fine(), "first"), ["1", "2", "3"]);

@@ -62,6 +62,7 @@ fn assert_says(said: &Said, text: &str) {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_table_program_gives_the_same_rows_natively() {
     assert_native("2.3", &["sql"]);
 }

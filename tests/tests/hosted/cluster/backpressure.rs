@@ -36,6 +36,7 @@ fn total(subtasks: &[Value], counter: &str) -> u64 {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn checkpoints_pass_a_slow_operator() {
     checkpoints_pass("1.20", 1);
 }

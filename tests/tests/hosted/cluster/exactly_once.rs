@@ -59,7 +59,7 @@ impl Drop for SetOnDrop<'_> {
     }
 }
 
-/// Kills workers, task managers and the leader in turn, at a random point of a checkpoint interval.
+/// Kills a worker, a task manager, the leader and another worker in turn, at a random point of a checkpoint interval.
 fn kill_one(cluster: &mut Cluster, job: &str, round: usize) {
     let restarts = cluster.status(job).unwrap()["restarts"].as_u64().unwrap();
     std::thread::sleep(Duration::from_millis(rand::random_range(0..1000)));
@@ -70,7 +70,7 @@ fn kill_one(cluster: &mut Cluster, job: &str, round: usize) {
             cluster.start_task_manager(index).unwrap();
             restarts + 1
         }
-        3 => {
+        2 => {
             let index = cluster.leader().unwrap();
             cluster.kill_job_manager(index);
             cluster.start_job_manager(index).unwrap();
@@ -91,17 +91,17 @@ fn kill_one(cluster: &mut Cluster, job: &str, round: usize) {
 
 #[test]
 fn output_is_exact_through_one_kill_of_each_kind() {
-    check_output(4);
+    check_output(3, 2);
 }
 
 #[test]
 #[ignore = "long: make test-full"]
 fn output_is_exact_through_kills_rescales_and_an_upgrade() {
-    check_output(20);
+    check_output(20, 3);
 }
 
 /// Rescales after the fifth and tenth kill, and upgrades after the fifteenth.
-fn check_output(kills: usize) {
+fn check_output(kills: usize, task_managers: usize) {
     let jar = hosted::jar("tests/programs/kafka-totals", LINE);
     let broker = SharedKafka::connect().unwrap();
     let (brokers, id) = (broker.address(), rand::random::<u32>());
@@ -109,7 +109,9 @@ fn check_output(kills: usize) {
     kafka::create_topic(&brokers, &input, PARTITIONS).unwrap();
     kafka::create_topic(&brokers, &output, PARTITIONS).unwrap();
     let directory = tempfile::tempdir().unwrap();
-    let mut cluster = Site::start(options(directory.path(), 3, 3, 2));
+    let mut cluster = Site::start(options(directory.path(), 3, task_managers, 2));
+    // Every task manager has a subtask.
+    let parallelism = (2 * task_managers - 1).to_string();
 
     let stop = AtomicBool::new(false);
     let (job, count) = std::thread::scope(|scope| {
@@ -119,7 +121,7 @@ fn check_output(kills: usize) {
             &cluster,
             &jar,
             LINE,
-            &["--parallelism", "5"],
+            &["--parallelism", &parallelism],
             &[&brokers, &input, &output],
         );
         wait_for_recovery(&cluster, &job, 0);

@@ -80,6 +80,7 @@ fn continues_at_another_parallelism(line: &str, parallelism: u32) {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn every_kind_of_state_continues_from_flink_1_20() {
     continues_at_another_parallelism("1.20", 3);
 }
