@@ -28,7 +28,7 @@ final class ClosedState {
     this.vertex = vertex;
   }
 
-  /** For a finished vertex. Release 0.1.0 opens it again, and needs its coordinators' state. */
+  /** For a finished vertex. Its coordinators keep their state, so an update cannot lose it. */
   void keepRestored(Restore restore, int subtask) throws IOException {
     for (AttemptSpec.Operator operator : vertex.spec().operators()) {
       RestoredOperator restored = restore.of(vertex, operator.id()).orElseThrow();
