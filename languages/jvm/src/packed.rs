@@ -1,13 +1,10 @@
 //! State calls in the packed format that `weir.host.bridge.KeyValueStore` describes.
 
 use weir_common::key_group::KeyGroup;
-use weir_dataflow::state::StateRange;
 use weir_dataflow::{Error, KeyedState, Result, StateWrites};
 
 use crate::TABLE;
 
-const PUT: u8 = 0;
-const DELETE_RANGE: u8 = 1;
 const ABSENT: i32 = -1;
 
 /// When a scan ends. Each is checked after an entry, so a scan always makes progress.
@@ -57,19 +54,11 @@ pub(crate) fn scan(
 
 pub(crate) fn write(state: &mut dyn KeyedState, mut packed: &[u8], behind: bool) -> Result<()> {
     let mut writes = StateWrites::default();
-    while let Some((&kind, rest)) = packed.split_first() {
-        packed = rest;
+    while !packed.is_empty() {
         let (key_group, key) = take_key(state, &mut packed)?;
-        match (kind, take_field(&mut packed)?) {
-            (PUT, Some(value)) => writes.put(TABLE, key_group, key, value),
-            (PUT, None) => writes.delete(TABLE, key_group, key),
-            (DELETE_RANGE, to) => writes.deleted_ranges.push(StateRange {
-                table: TABLE,
-                key_group,
-                from: key.to_vec(),
-                to: range_end(key_group, to)?.map(<[u8]>::to_vec),
-            }),
-            _ => return Err(malformed("unknown type of change")),
+        match take_field(&mut packed)? {
+            Some(value) => writes.put(TABLE, key_group, key, value),
+            None => writes.delete(TABLE, key_group, key),
         }
     }
     match behind {
@@ -156,14 +145,14 @@ mod tests {
         packed
     }
 
-    fn change(kind: u8, key: &[u8], second: Option<&[u8]>) -> Vec<u8> {
-        [vec![kind], fields(&[Some(key), second])].concat()
+    fn change(key: &[u8], value: Option<&[u8]>) -> Vec<u8> {
+        fields(&[Some(key), value])
     }
 
     fn filled() -> MemoryState {
         let mut state = MemoryState::new(KeyGroupRange { first: 1, last: 2 });
         let keys: [&[u8]; 4] = [b"\0\x01a", b"\0\x01b", b"\0\x01c", b"\0\x02a"];
-        let changes = keys.map(|key| change(PUT, key, Some(&key[2..])));
+        let changes = keys.map(|key| change(key, Some(&key[2..])));
         write(&mut state, &changes.concat(), false).unwrap();
         state
     }
@@ -171,10 +160,7 @@ mod tests {
     #[test]
     fn an_empty_value_differs_from_an_absent_one() {
         let mut state = filled();
-        let changes = [
-            change(PUT, b"\0\x01a", Some(b"")),
-            change(PUT, b"\0\x01b", None),
-        ];
+        let changes = [change(b"\0\x01a", Some(b"")), change(b"\0\x01b", None)];
         write(&mut state, &changes.concat(), false).unwrap();
         let keys = fields(&[Some(b"\0\x01a"), Some(b"\0\x01b"), Some(b"\0\x01c")]);
         let values = fields(&[Some(b""), None, Some(b"c")]);
@@ -194,20 +180,11 @@ mod tests {
     }
 
     #[test]
-    fn a_deleted_range_stays_in_its_key_group() {
-        let mut state = filled();
-        write(&mut state, &change(DELETE_RANGE, b"\0\x01b", None), false).unwrap();
-        let keys: [&[u8]; 3] = [b"\0\x01a", b"\0\x01c", b"\0\x02a"];
-        let present = keys.map(|key| get(&mut state, key).unwrap().is_some());
-        assert_eq!(present, [true, false, true]);
-    }
-
-    #[test]
     fn foreign_key_groups_and_truncated_calls_are_errors() {
         let mut state = filled();
         let error = get(&mut state, b"\0\x03a").unwrap_err().to_string();
         assert!(error.contains("key group 3"), "{error}");
-        let whole = change(PUT, b"\0\x01a", Some(b"value"));
+        let whole = change(b"\0\x01a", Some(b"value"));
         for length in 1..whole.len() {
             assert!(write(&mut state, &whole[..length], false).is_err());
         }

@@ -8,12 +8,6 @@ package weir.host.bridge;
  * big-endian.
  */
 public interface KeyValueStore {
-  /** A change with the fields key and value. An absent value deletes the key. */
-  byte PUT = 0;
-
-  /** A change with the fields from and to, which are as in {@link #scan}. */
-  byte DELETE_RANGE = 1;
-
   /** True if nothing was ever written or restored. */
   boolean isEmpty();
 
@@ -31,8 +25,8 @@ public interface KeyValueStore {
   byte[] scan(byte[] from, byte[] to, int maxEntries, int maxBytes);
 
   /**
-   * Applies packed changes, each a type byte followed by its two fields. Ranges are deleted first,
-   * and a later change to a key wins. May wait for room.
+   * Applies packed keys and values, alternating. An absent value deletes its key, and a later
+   * change to a key wins. May wait for room.
    *
    * @param behind reads need not see these changes before the next write that is not behind
    */

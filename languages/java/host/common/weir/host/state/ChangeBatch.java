@@ -9,7 +9,7 @@ final class ChangeBatch {
   static final int TARGET_BYTES = 256 << 10;
 
   private static final int INITIAL_BYTES = 4096;
-  private static final int HEADER_BYTES = 1 + 2 * Integer.BYTES;
+  private static final int HEADER_BYTES = 2 * Integer.BYTES;
 
   private ByteBuffer packed = ByteBuffer.allocate(INITIAL_BYTES);
 
@@ -61,6 +61,6 @@ final class ChangeBatch {
       int capacity = Math.max(Math.addExact(size(), needed), 2 * packed.capacity());
       packed = ByteBuffer.allocate(capacity).put(packed.flip());
     }
-    return packed.put(KeyValueStore.PUT).putInt(keyLength).put(key, keyStart, keyLength);
+    return packed.putInt(keyLength).put(key, keyStart, keyLength);
   }
 }

@@ -79,9 +79,6 @@ final class MemoryStore implements KeyValueStore {
   @Override
   public synchronized void write(byte[] changes, int length, boolean behind) {
     for (ByteBuffer in = ByteBuffer.wrap(changes, 0, length); in.hasRemaining(); ) {
-      if (in.get() != PUT) {
-        throw new AssertionError("Range deletions make RocksDB's reads slow.");
-      }
       pending.put(Page.readField(in), Page.readField(in));
     }
     if (!behind || !delaysWrites) {
