@@ -8,10 +8,12 @@ use datafusion_common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion_common::{DFSchema, Result};
 use datafusion_expr::expr::ScalarFunction;
 use datafusion_expr::{ColumnarValue, Expr};
+use weir_common::limits::BATCH_BYTES;
 
 use super::call::Text;
 use super::function::Function;
 use crate::coerce::field_of;
+use crate::size::with_allowance;
 
 /// Such an argument. Its function declares it with [`Function::parsing`].
 pub(super) enum Parsed<'a, T> {
@@ -81,7 +83,10 @@ pub fn check_constants(expr: &Expr, schema: &DFSchema) -> crate::Result<()> {
                 }
             };
             let arguments = call.args.iter().map(argument).collect::<Result<_>>()?;
-            function.dry_run(arguments, field_of(node, schema)?.data_type())?;
+            let result = field_of(node, schema)?;
+            with_allowance(BATCH_BYTES, || {
+                function.dry_run(arguments, result.data_type())
+            })?;
         }
         Ok(TreeNodeRecursion::Continue)
     })?;
