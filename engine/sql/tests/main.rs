@@ -9,6 +9,7 @@ mod limits;
 mod locations;
 mod match_watermark;
 mod mistakes;
+mod overflowing_windows;
 mod own_connector;
 mod plans;
 mod quiet;
