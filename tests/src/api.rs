@@ -46,6 +46,17 @@ impl Api {
         self.call(|client| async move { client.jobs().get_job(request).await })
     }
 
+    /// Stops a job with a savepoint below `directory`, and returns its path.
+    pub fn stop(&self, job_id: &str, directory: &str) -> anyhow::Result<String> {
+        let request = v1::StopJobRequest {
+            job_id: job_id.to_owned(),
+            savepoint_directory: directory.to_owned(),
+            ..Default::default()
+        };
+        let response = self.call(|client| async move { client.jobs().stop_job(request).await })?;
+        Ok(response.savepoint_path)
+    }
+
     /// What `weir job status JOB --format json` prints.
     pub fn job_status(&self, job_id: &str) -> anyhow::Result<Value> {
         Ok(weir_status::job::status(&self.job(job_id)?))

@@ -7,7 +7,7 @@ use crate::ports::free_port;
 
 mod shared;
 
-pub use shared::{Shared, SharedKafka};
+pub use shared::{Shared, SharedKafka, SharedPostgres};
 
 /// A server that is stopped when it is dropped. Only where a test has failed its data and its log stay.
 pub struct Service {
@@ -127,33 +127,12 @@ impl Service {
 
     /// The client of a PostgreSQL service. Its next argument is the statement.
     pub fn psql_command(&self) -> Command {
-        let mut client = Command::new("psql");
-        client
-            .env("PGPASSWORD", "weirtest")
-            .args(["-h", "127.0.0.1", "-U", "weir", "-d", "postgres"])
-            .args([
-                "-v",
-                "ON_ERROR_STOP=1",
-                "-qAt",
-                "-p",
-                &self.port.to_string(),
-                "-c",
-            ]);
-        client
+        psql_command(self.port, "postgres")
     }
 
     /// Runs statements on a PostgreSQL service and returns their output.
     pub fn psql(&self, statements: &str) -> anyhow::Result<String> {
-        let output = crate::process::run(
-            self.psql_command().arg(statements),
-            std::time::Duration::from_secs(30),
-        )?;
-        anyhow::ensure!(
-            output.status.success(),
-            "{statements}: {}",
-            String::from_utf8_lossy(&output.stderr)
-        );
-        Ok(String::from_utf8(output.stdout)?)
+        psql(self.port, "postgres", statements)
     }
 
     /// MySQL: user weir, password weirtest, database shop.
@@ -271,6 +250,35 @@ impl SecuredKafka {
             sasl: format!("127.0.0.1:{sasl}"),
         })
     }
+}
+
+fn psql_command(port: u16, database: &str) -> Command {
+    let mut client = Command::new("psql");
+    client
+        .env("PGPASSWORD", "weirtest")
+        .args(["-h", "127.0.0.1", "-U", "weir", "-d", database])
+        .args([
+            "-v",
+            "ON_ERROR_STOP=1",
+            "-qAt",
+            "-p",
+            &port.to_string(),
+            "-c",
+        ]);
+    client
+}
+
+fn psql(port: u16, database: &str, statements: &str) -> anyhow::Result<String> {
+    let output = crate::process::run(
+        psql_command(port, database).arg(statements),
+        std::time::Duration::from_secs(30),
+    )?;
+    anyhow::ensure!(
+        output.status.success(),
+        "{statements}: {}",
+        String::from_utf8_lossy(&output.stderr)
+    );
+    Ok(String::from_utf8(output.stdout)?)
 }
 
 impl Drop for Service {

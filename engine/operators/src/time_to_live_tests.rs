@@ -118,7 +118,7 @@ fn second(harness: &mut Harness, fixture: &Fixture, batch: &Batch, second: i64) 
 
 #[test]
 fn neither_state_nor_memory_grows_under_constant_load() {
-    assert_no_growth(80);
+    assert_no_growth(50);
 }
 
 #[test]

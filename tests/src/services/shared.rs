@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::process::Command;
 
-use super::{Service, script};
+use super::{Service, psql, script};
 use crate::process::{print_problems_after_failure, weir_binary};
 
 /// The directory of the run's shared servers.
@@ -76,6 +76,38 @@ pub(super) fn cluster_environment(memory_bytes: Option<&str>) -> Vec<(&'static s
     let mut environment = vec![("CLUSTER_BINARY", weir_binary().display().to_string())];
     environment.extend(memory_bytes.map(|bytes| ("CLUSTER_MEMORY_BYTES", bytes)));
     environment
+}
+
+/// A new database in a shared PostgreSQL server.
+pub struct SharedPostgres {
+    server: Shared,
+    database: String,
+}
+
+impl SharedPostgres {
+    pub fn connect() -> anyhow::Result<Self> {
+        let server = Shared::connect("postgres", Vec::new(), || Service::postgres("test"))?;
+        let database = format!("test_{}", rand::random::<u64>());
+        psql(
+            server.port,
+            "postgres",
+            &format!("CREATE DATABASE {database}"),
+        )?;
+        Ok(Self { server, database })
+    }
+
+    pub fn jdbc_url(&self) -> String {
+        format!(
+            "jdbc:postgresql://{}/{}",
+            self.server.address(),
+            self.database
+        )
+    }
+
+    /// Runs statements and returns their output.
+    pub fn psql(&self, statements: &str) -> anyhow::Result<String> {
+        psql(self.server.port, &self.database, statements)
+    }
 }
 
 /// A shared Kafka broker. Topic names and transactional ID prefixes must be unique across tests.

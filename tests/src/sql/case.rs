@@ -28,10 +28,18 @@ pub struct Case {
 }
 
 impl Case {
-    /// Whether it is only a query, which neither changes nor lists the catalog.
+    /// Whether it is a query that needs only temporary tables and views. The full tier stores those of `== statements` in a catalog.
     pub fn is_query(&self) -> bool {
         let starts = ["SELECT", "WITH", "VALUES", "("];
-        self.statements.is_empty()
+        let creates = ["CREATE VIEW ", "CREATE TABLE ", "CREATE TEMPORARY "];
+        let mut statements = self
+            .statements
+            .split(';')
+            .map(str::trim)
+            .filter(|text| !text.is_empty());
+        // The positions in an error would move.
+        let may_rewrite = !crate::tier::is_full() && matches!(self.expected, Expected::Rows(_));
+        statements.all(|text| may_rewrite && creates.iter().any(|start| text.starts_with(start)))
             && starts.iter().any(|start| self.sql.starts_with(start))
             && !self.sql.contains(';')
     }

@@ -74,18 +74,9 @@ pub fn is_refused_by(case: &Case, plan: impl FnOnce(&str) -> Option<String>) -> 
     let Expected::Error(parts) = &case.expected else {
         return false;
     };
-    let script = script_without_input(case);
-    plan(&script.text).is_some_and(|message| script.error_difference(&message, parts).is_empty())
-}
-
-/// The script of a case, which can be planned but not run.
-pub fn script_to_plan(case: &Case) -> String {
-    script_without_input(case).text
-}
-
-fn script_without_input(case: &Case) -> Script {
     let folder = Path::new("/nonexistent");
-    Place { case, folder }.script(Portion::All, "")
+    let script = Place { case, folder }.script(Portion::All, "");
+    plan(&script.text).is_some_and(|message| script.error_difference(&message, parts).is_empty())
 }
 
 /// The cluster that cases run on.
@@ -104,9 +95,9 @@ struct Answer {
 }
 
 impl Runner {
-    /// Queries share a cluster. Other cases get their own, because a cluster has one catalog.
+    /// Queries and submitted jobs share a cluster. Other cases get their own, because a cluster has one catalog.
     pub fn for_case(case: &Case) -> anyhow::Result<Self> {
-        if case.is_query() {
+        if case.is_query() || case.stages.is_some() {
             Self::on(Shared::cluster()?)
         } else {
             Self::on(Service::cluster(None)?.into())
@@ -190,9 +181,7 @@ impl Runner {
             return rows_of(client.end()?);
         };
         let savepoints = place.folder.join("savepoints").display().to_string();
-        let savepoint = self
-            .cluster
-            .call("stop", &[&id, "--savepoint", &savepoints])?;
+        let savepoint = self.cluster.api()?.stop(&id, &savepoints)?;
         let first = rows_of(client.end()?)?;
         place.write(Portion::Both)?;
         let settings = format!("SET 'execution.state-recovery.path' = '{savepoint}';\n");
@@ -399,7 +388,16 @@ impl Place<'_> {
     fn script(&self, portion: Portion, settings: &str) -> Script {
         let mut text = settings.to_owned() + &self.header(portion);
         let header_lines = text.lines().count();
-        text += &self.case.statements;
+        let mut statements = self.case.statements.clone();
+        if self.case.is_query() {
+            for kind in ["VIEW", "TABLE"] {
+                statements = statements.replace(
+                    &format!("CREATE {kind} "),
+                    &format!("CREATE TEMPORARY {kind} "),
+                );
+            }
+        }
+        text += &statements;
         text += &self.case.sql;
         text += ";\n";
         Script { text, header_lines }

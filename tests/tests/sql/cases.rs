@@ -16,10 +16,14 @@ fn check(name: &str) {
     }
     let runner = &Runner::for_case(case).unwrap();
     let mut modes = modes(case);
-    // Otherwise one seed would restore all cases, and the next seed none.
-    let offset = name.len() % modes.len();
-    modes.rotate_left(offset);
-    let modes = tier::sample(modes, 2);
+    if !tier::is_full() {
+        // The last mode costs about three times as much, so the seed gives it to an eighth of the cases.
+        let eighth = name.bytes().map(usize::from).sum::<usize>() % 8;
+        if tier::sample(0..8, 8) == [eighth] {
+            modes.reverse();
+        }
+        modes.truncate(1);
+    }
     // The runs mostly wait, so they overlap.
     let failures: Vec<String> = std::thread::scope(|scope| {
         let start = |mode| scope.spawn(move || runner.check(case, mode));

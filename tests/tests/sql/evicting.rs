@@ -4,18 +4,21 @@ use weir_tests::sql::case::{folder, read_named};
 use weir_tests::sql::run::{Runner, modes};
 use weir_tests::tier;
 
-/// Runs each case of a directory in its last mode, which has a restore unless the case rules that out.
-/// `make test` runs every eighth case, and which ones depends on the commit.
-fn check(group: &str) {
-    let runner = Runner::with_memory("1").unwrap();
+fn cases_in(group: &str) -> Vec<String> {
     let entries = std::fs::read_dir(folder().join(group)).unwrap();
     let mut paths: Vec<_> = entries.map(|entry| entry.unwrap().path()).collect();
     paths.retain(|path| path.extension().is_some_and(|ending| ending == "test"));
     paths.sort();
     assert!(!paths.is_empty(), "{group} has no cases");
+    let names = paths.iter().map(|path| path.file_stem().unwrap().display());
+    names.map(|name| format!("{group}/{name}")).collect()
+}
+
+/// Runs each case in its last mode, which has a restore unless the case rules that out.
+fn check(names: impl IntoIterator<Item = String>) {
+    let runner = Runner::with_memory("1").unwrap();
     let mut failures = String::new();
-    for path in tier::sample(paths, 8) {
-        let name = format!("{group}/{}", path.file_stem().unwrap().display());
+    for name in names {
         let case = read_named(&name).unwrap();
         failures.extend(runner.check(&case, modes(&case).pop().unwrap()).err());
     }
@@ -25,7 +28,14 @@ fn check(group: &str) {
 
 macro_rules! groups {
     ($($group:ident)*) => {
-        $(#[test] fn $group() { check(stringify!($group)) })*
+        /// The seed chooses the case.
+        #[test]
+        fn one_case_of_each_group() {
+            let groups = [$(stringify!($group)),*].map(cases_in);
+            check(groups.into_iter().map(|names| tier::sample(names, usize::MAX).remove(0)))
+        }
+
+        $(#[test] #[ignore = "long: make test-full"] fn $group() { check(cases_in(stringify!($group))) })*
     };
 }
 

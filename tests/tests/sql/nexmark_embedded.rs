@@ -1,5 +1,5 @@
 //! Each of Nexmark's queries as a job of its own, on the fixed events in the embedded cluster, gives Flink's rows. `nexmark_cluster` runs all of them
-//! at every parallelism. `make test` runs every fourth query.
+//! at every parallelism. `make test` runs every twelfth query.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ fn each_query_alone_gives_flinks_rows() {
     let events = unpack_events(folder.path()).unwrap();
     let mut failures = Vec::new();
     let queries = manifest().queries.iter().zip([1, 2, 4].iter().cycle());
-    for ((name, query), parallelism) in tier::sample(queries, 4) {
+    for ((name, query), parallelism) in tier::sample(queries, 12) {
         let script = format!(
             "{}{}SELECT * FROM answer;",
             prelude(&events),

@@ -223,6 +223,7 @@ async fn the_host_is_that_of_the_regions_partition() {
 }
 
 #[tokio::test]
+#[ignore = "long: make test-full"]
 async fn throttling_outlasts_the_retries_of_other_failures() {
     let responses: [String; 12] = std::array::from_fn(|number| {
         if number < 11 {

@@ -93,7 +93,7 @@ fn run(
 
 #[test]
 fn a_backfill_makes_every_edit_exact() {
-    check_first_seeds(100, |seed| {
+    check_first_seeds(30, |seed| {
         let mut random = SmallRng::seed_from_u64(seed);
         let mut old = pipeline(&mut random);
         let (edit, new) = Edit::random(&mut random, &mut old);

@@ -15,7 +15,7 @@ use super::keyed_sinks::{deliver, pipeline};
 use super::restore::hand_over;
 use super::sink::{NOW_MS, Pipeline, Table};
 use super::tables::{self, EVENTS, Step};
-use super::{check_seeds, check_steps, setup};
+use super::{check_first_seeds, check_steps, setup};
 
 struct Version {
     pipeline: Pipeline,
@@ -96,7 +96,7 @@ fn version(pipeline: Pipeline) -> Result<Version, Failure> {
 #[test]
 fn an_edit_does_what_its_verdict_says() {
     let counts: Mutex<BTreeMap<(Edit, Option<Verdict>), u32>> = Mutex::default();
-    check_seeds(|seed| {
+    check_first_seeds(80, |seed| {
         let mut random = SmallRng::seed_from_u64(seed);
         let mut old = pipeline(&mut random);
         let (edit, new) = Edit::random(&mut random, &mut old);

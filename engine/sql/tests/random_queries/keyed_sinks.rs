@@ -10,7 +10,7 @@ use super::query::{Join, Key, Op, Query};
 use super::sink::{NOW_MS, Pipeline, Table};
 use super::tables::{self, CAPTURED, Step};
 use super::value::Type;
-use super::{check_seeds, check_steps, setup};
+use super::{check_first_seeds, check_steps, setup};
 
 fn captured(random: &mut SmallRng) -> Query {
     Query {
@@ -138,7 +138,7 @@ pub fn deliver(
 
 #[test]
 fn a_keyed_sink_ends_with_the_result_of_its_query() {
-    check_seeds(|seed| {
+    check_first_seeds(100, |seed| {
         let mut random = SmallRng::seed_from_u64(seed);
         let pipeline = pipeline(&mut random);
         let graph = pipeline.plan()?;

@@ -7,7 +7,7 @@ use super::{Place, Runner, TIMEOUT, has_read};
 use crate::cluster::Cluster;
 use crate::eventually::eventually;
 use crate::rows::{fold_debezium, read_lines};
-use crate::services::Service;
+use crate::services::SharedPostgres;
 use crate::sql::case::{Case, Stages};
 use crate::sql::feed::{self, Portion};
 use crate::sql::fold::Rows;
@@ -15,7 +15,7 @@ use crate::sql::fold::Rows;
 /// Where a case writes and looks up rows.
 struct Outside<'a> {
     place: &'a Place<'a>,
-    database: Option<Service>,
+    database: Option<SharedPostgres>,
 }
 
 /// A job that is cancelled if its case fails, because it would keep slots of the shared cluster.
@@ -36,9 +36,7 @@ impl Submitted<'_> {
     fn stop(&mut self, place: &Place<'_>) -> anyhow::Result<String> {
         let job = self.job.as_deref().context("no job is running")?;
         let savepoints = place.folder.join("savepoints").display().to_string();
-        let savepoint = self
-            .cluster
-            .call("stop", &[job, "--savepoint", &savepoints])?;
+        let savepoint = self.cluster.api()?.stop(job, &savepoints)?;
         self.job = None;
         Ok(savepoint)
     }
@@ -159,9 +157,7 @@ impl<'a> Outside<'a> {
     fn new(place: &'a Place<'a>, last: &Case) -> anyhow::Result<Self> {
         let stages = stages_of(last)?;
         let needs_database = is_keyed(stages) || !stages.database.is_empty();
-        let database = needs_database
-            .then(|| Service::postgres("staged"))
-            .transpose()?;
+        let database = needs_database.then(SharedPostgres::connect).transpose()?;
         let outside = Self { place, database };
         for (path, content) in &stages.files {
             let path = place.folder.join(path);
@@ -201,13 +197,13 @@ impl<'a> Outside<'a> {
 
     fn script(&self, case: &Case) -> anyhow::Result<String> {
         let (stages, folder) = (stages_of(case)?, self.place.folder);
-        let address = self
+        let url = self
             .database
             .as_ref()
-            .map(Service::address)
+            .map(SharedPostgres::jdbc_url)
             .unwrap_or_default();
         let jdbc = format!(
-            "'connector' = 'jdbc', 'url' = 'jdbc:postgresql://{address}/postgres', 'username' = 'weir', 'password' = 'weirtest'"
+            "'connector' = 'jdbc', 'url' = '{url}', 'username' = 'weir', 'password' = 'weirtest'"
         );
         let mut options = if is_keyed(stages) {
             format!("{jdbc}, 'table-name' = 'sink'")
