@@ -9,7 +9,7 @@ use arrow::datatypes::{Field, Schema};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD as BASE64;
 use prost::Message;
-use prost_reflect::{DescriptorPool, DynamicMessage, MessageDescriptor, SerializeOptions};
+use prost_reflect::{DynamicMessage, MessageDescriptor, SerializeOptions};
 use serde_json::{Map, Value, json};
 use weir_common::private_files;
 use weir_common::settings::DEAD_LETTER_TABLE;
@@ -118,8 +118,7 @@ pub(crate) fn read(file: &PlanFile) -> Result<JobGraph> {
 }
 
 fn descriptor() -> std::result::Result<MessageDescriptor, String> {
-    let pool = DescriptorPool::decode(weir_proto::DESCRIPTORS).map_err(|e| e.to_string())?;
-    let graph = pool.get_message_by_name("weir.v1.JobGraph");
+    let graph = weir_upgrade::JOB_GRAPH.clone();
     graph.ok_or_else(|| "this version knows no job graphs".to_owned())
 }
 

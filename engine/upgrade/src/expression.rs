@@ -16,7 +16,8 @@ use weir_proto::v1::expression_node::{self as node, Binary, Kind, Unary};
 
 use self::messages::{Node, NodeKind};
 
-static JOB_GRAPH: LazyLock<Option<MessageDescriptor>> = LazyLock::new(|| {
+/// For reading and writing job graphs by reflection.
+pub static JOB_GRAPH: LazyLock<Option<MessageDescriptor>> = LazyLock::new(|| {
     let pool = DescriptorPool::decode(weir_proto::DESCRIPTORS).ok()?;
     pool.get_message_by_name("weir.v1.JobGraph")
 });

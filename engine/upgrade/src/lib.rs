@@ -11,6 +11,8 @@ use weir_common::settings::RUNTIME_MODE;
 use weir_proto::JOB_GRAPH_VERSION;
 use weir_proto::v1::{self, BatchPlan};
 
+pub use expression::JOB_GRAPH;
+
 /// The plans to try, in this order, while a batch job's snapshot has state that its operators do not take.
 pub const EARLIER_BATCH_PLANS: [BatchPlan; 2] = [BatchPlan::Updating, BatchPlan::StreamingOver];
 

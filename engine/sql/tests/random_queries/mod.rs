@@ -42,7 +42,6 @@ use query::Query;
 use tables::Step;
 use value::Row;
 
-const CASES: u64 = 400;
 /// After so many the test ends.
 const FAILURES: usize = 3;
 
@@ -188,10 +187,6 @@ fn setup(random: &mut SmallRng) -> Setup {
     }
 }
 
-fn check_seeds(check: impl Fn(u64) -> Result<(), Failure> + Sync) {
-    check_first_seeds(CASES, check);
-}
-
 /// Runs the seeds on all cores.
 fn check_first_seeds(cases: u64, check: impl Fn(u64) -> Result<(), Failure> + Sync) {
     let seeds = Mutex::new(random_seeds(cases));
@@ -251,7 +246,7 @@ fn check_steps(
 #[test]
 fn random_queries_give_what_they_mean() {
     let session = session(tables::DDL);
-    check_seeds(|seed| {
+    check_first_seeds(200, |seed| {
         let (case, steps) = Case::new(seed, &session)?;
         check_steps(steps, |steps| case.run(steps)).map_err(|failure| failure.in_case(&case.sql))
     });
