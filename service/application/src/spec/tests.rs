@@ -29,7 +29,12 @@ fn absent_fields_have_defaults() {
         assert!(spec.snapshot_schedule().is_none());
         assert!(spec.rolls_back_automatically() && !spec.is_dedicated());
     }
-    assert!(with("properties:\n  input:\n").flat_properties().is_empty());
+    assert!(
+        with("properties:\n  input:\n")
+            .properties
+            .values()
+            .all(|group| group.values.is_empty())
+    );
     let spec = with("autoscaling: {min: 20}");
     let policy = spec.autoscaling_policy().unwrap();
     assert_eq!((policy.min, policy.max), (20, 20));
@@ -44,7 +49,7 @@ fn every_field_survives_a_round_trip() {
          checkpoints: {interval: 1500ms}\nsnapshots: {schedule: '0 * * * *', keep: 3}\n\
          settings: {table.exec.state.ttl: 1d}\nisolation: dedicated\nautomatic_rollback: false",
     );
-    assert_eq!(spec.flat_properties()["input.topic"], "orders");
+    assert_eq!(spec.properties["input"].values["topic"], "orders");
     assert_eq!(spec.max_lag(), Duration::from_secs(90));
     assert_eq!(spec.snapshots_kept(), 3);
     assert!(spec.is_dedicated() && !spec.rolls_back_automatically());
@@ -82,7 +87,7 @@ fn scalars_keep_their_written_text() {
     }
     assert_eq!(parse("name: 007\nsql: x").unwrap().name, "007");
     let spec = with("properties:\n  a: &shared {k: ''}\n  b: *shared");
-    assert_eq!(spec.flat_properties()["b.k"], "");
+    assert_eq!(spec.properties["b"].values["k"], "");
 }
 
 #[test]
