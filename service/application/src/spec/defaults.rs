@@ -1,6 +1,5 @@
 //! The fields of a spec with their defaults applied.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use chrono::DateTime;
@@ -81,8 +80,6 @@ pub trait SpecExt {
     fn snapshots_kept(&self) -> u32;
     fn is_dedicated(&self) -> bool;
     fn rolls_back_automatically(&self) -> bool;
-    /// The properties by `group.key`.
-    fn flat_properties(&self) -> BTreeMap<String, String>;
     /// The properties in the JSON format of MSF's runtime properties.
     fn properties_json(&self) -> String;
 }
@@ -144,16 +141,6 @@ impl SpecExt for v1::ApplicationSpec {
 
     fn rolls_back_automatically(&self) -> bool {
         self.automatic_rollback.unwrap_or(true)
-    }
-
-    fn flat_properties(&self) -> BTreeMap<String, String> {
-        let mut flat = BTreeMap::new();
-        for (group, properties) in &self.properties {
-            for (key, value) in &properties.values {
-                flat.insert(format!("{group}.{key}"), value.clone());
-            }
-        }
-        flat
     }
 
     fn properties_json(&self) -> String {
