@@ -155,8 +155,8 @@ impl SourceOperator {
         let read = decode_schema(self.spec.projection_input())?;
         let steps = SourceSteps::new(&self.spec, &read, context)?;
         self.failed = FailedRows::new(&context.info);
-        self.precision =
-            DeclaredPrecision::new(&self.spec, &decode_schema(&self.spec.read_schema)?);
+        let delivered = decode_schema(&self.spec.read_schema)?;
+        self.precision = DeclaredPrecision::new(&self.spec, &delivered);
         self.key_changes = KeyChanges::new(&self.spec, &read)?;
         self.projector = steps.projector;
         self.watermark_expr = steps.watermark;
