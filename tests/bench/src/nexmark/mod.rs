@@ -18,7 +18,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::{figures, roles};
-use clap::{Args, ValueEnum, value_parser};
+use clap::{Parser, ValueEnum, value_parser};
 use serde::Serialize;
 
 use engines::Engines;
@@ -35,7 +35,7 @@ const QUERIES: &str =
     "gen,q0,q1,q2,q3,q4,q5,q6,q7,q8,q9,q10,q11,q12,q13,q14,q15,q16,q17,q18,q19,q20,q21,q22,q23";
 
 /// Runs Nexmark queries on each engine in turn, prints a table and writes the figures as JSON.
-#[derive(Debug, Args)]
+#[derive(Debug, Parser)]
 pub struct Options {
     /// Names of scripts in examples/nexmark; "gen" is the generator alone, "copy" copies a topic's records as they are.
     #[arg(
