@@ -55,7 +55,7 @@ fn dispatcher(directory: &std::path::Path) -> Dispatcher {
     let probes = Router::new()
         .route("/healthz", ok.clone())
         .route("/metrics", ok);
-    Dispatcher::new(gateway, probes, |_| None, CancellationToken::new()).unwrap()
+    Dispatcher::new(gateway, probes, |_| None, CancellationToken::new())
 }
 
 /// A path for each route. axum lists them only in its debug output.
