@@ -123,7 +123,7 @@ mod tests {
     #[test]
     fn malformed_programs_are_refused_with_the_reason() {
         type Change = fn(&mut v1::JobGraph);
-        let cases: [(Change, &str); 9] = [
+        let cases: [(Change, &str); 8] = [
             (|g| g.hosted = None, "mixes Flink's operators"),
             (|g| g.hosted.as_mut().unwrap().plan = None, "and a plan"),
             (|g| g.vertices[0].max_parallelism = 1 << 20, "above 32768"),
