@@ -85,27 +85,7 @@ impl Gathering {
 }
 
 /// One reader serves both directions: a table may be used in both, and all its options are validated each time.
-struct Read {
-    location: Location,
-    format: Format,
-    text: TextOptions,
-    compression: Option<Compression>,
-    monitor_interval: Option<Duration>,
-    time_ordered: bool,
-    ignores_changes: bool,
-    last_line_delay: Duration,
-    lookup: LookupOptions,
-    roll_bytes: u64,
-    roll_after: Duration,
-    inactive_after: Duration,
-    gathering: Gathering,
-    compact_bytes: Option<u64>,
-    default_partition: String,
-    success_file: Option<SuccessFile>,
-    ignores_losses: bool,
-}
-
-fn read(options: OptionReader<'_>) -> Result<Read> {
+fn read(options: OptionReader<'_>) -> Result<(SourceOptions, SinkOptions)> {
     let location = Location::read(&options)?;
     let monitor_interval = options.duration("source.monitor-interval")?;
     if monitor_interval.is_some_and(|interval| interval.is_zero()) {
@@ -127,11 +107,16 @@ fn read(options: OptionReader<'_>) -> Result<Read> {
             "a file format; this format is only for message queues such as Kafka",
         ));
     }
-    let read = Read {
+    let text = TextOptions::read(&options, &format)?;
+    let default_partition = options
+        .text("partition.default-name")
+        .unwrap_or(DEFAULT_NAME);
+    let source = SourceOptions {
+        location: location.clone(),
+        kind: RecordKind::of(&format),
+        format: format.clone(),
+        text: text.clone(),
         lookup,
-        text: TextOptions::read(&options, &format)?,
-        compression: sink_compression(&options, &format)?,
-        format,
         monitor_interval,
         ignores_changes: options.choice("source.changed-files", &["report", "ignore"])?
             == Some("ignore"),
@@ -141,31 +126,38 @@ fn read(options: OptionReader<'_>) -> Result<Read> {
         time_ordered: options
             .boolean("source.time-ordered-files")?
             .unwrap_or(false),
-        roll_bytes: options
-            .memory("sink.rolling-policy.file-size")?
-            .unwrap_or(128 << 20)
-            .max(1),
+        default_partition: default_partition.to_owned(),
+    };
+    let gathering = Gathering::read(&options)?;
+    let compact_bytes = options.memory("compaction.file-size")?;
+    let roll_bytes = options.memory("sink.rolling-policy.file-size")?;
+    let roll_bytes = compact_bytes
+        .filter(|_| gathering == Gathering::Compaction)
+        .or(roll_bytes);
+    let sink = SinkOptions {
+        location,
+        compression: sink_compression(&options, &format)?,
+        format,
+        text,
+        overwrites: false,
+        overwritten_partition: None,
+        roll_bytes: roll_bytes.unwrap_or(128 << 20).max(1),
         roll_after: options
             .duration("sink.rolling-policy.rollover-interval")?
             .unwrap_or(30 * MINUTE),
         inactive_after: options
             .duration("sink.rolling-policy.inactivity-interval")?
             .unwrap_or(30 * MINUTE),
-        gathering: Gathering::read(&options)?,
-        compact_bytes: options.memory("compaction.file-size")?,
-        default_partition: options
-            .text("partition.default-name")
-            .unwrap_or(DEFAULT_NAME)
-            .to_owned(),
+        gathering,
+        default_partition: default_partition.to_owned(),
         success_file: success_file(&options)?,
         ignores_losses: options.choice("sink.lost-files", &["fail", "ignore"])? == Some("ignore"),
-        location,
     };
     // How often Flink looks whether to close a file; here it is looked at every second.
     options.duration("sink.rolling-policy.check-interval")?;
     refuse_unbuilt(&options)?;
     options.finish()?;
-    Ok(read)
+    Ok((source, sink))
 }
 
 fn sink_compression(options: &OptionReader<'_>, format: &Format) -> Result<Option<Compression>> {
@@ -226,19 +218,7 @@ fn refuse_unbuilt(options: &OptionReader<'_>) -> Result<()> {
 
 impl SourceOptions {
     pub(super) fn read(options: OptionReader<'_>) -> Result<Self> {
-        let read = read(options)?;
-        Ok(Self {
-            kind: RecordKind::of(&read.format),
-            location: read.location,
-            format: read.format,
-            text: read.text,
-            monitor_interval: read.monitor_interval,
-            time_ordered: read.time_ordered,
-            ignores_changes: read.ignores_changes,
-            last_line_delay: read.last_line_delay,
-            default_partition: read.default_partition,
-            lookup: read.lookup,
-        })
+        Ok(read(options)?.0)
     }
 }
 
@@ -248,10 +228,10 @@ impl SinkOptions {
         let overwrites = options.keys().any(|key| key == OVERWRITE_OPTION);
         let overwrite = overwrites.then(|| options.text(OVERWRITE_OPTION)).flatten();
         let overwritten_partition = overwrite.and_then(|values| serde_json::from_str(values).ok());
-        let read = read(options)?;
+        let (_, mut sink) = read(options)?;
         for (key, interval) in [
-            ("rollover", read.roll_after),
-            ("inactivity", read.inactive_after),
+            ("rollover", sink.roll_after),
+            ("inactivity", sink.inactive_after),
         ] {
             if interval.is_zero() {
                 return Err(Error::Config(format!(
@@ -259,27 +239,13 @@ impl SinkOptions {
                 )));
             }
         }
-        let (roll_bytes, roll_after, inactive_after) = match read.gathering {
-            Gathering::Compaction => {
-                let bytes = read.compact_bytes.unwrap_or(read.roll_bytes);
-                (bytes.max(1), Duration::MAX, Duration::MAX)
-            }
-            _ => (read.roll_bytes, read.roll_after, read.inactive_after),
-        };
+        if sink.gathering == Gathering::Compaction {
+            (sink.roll_after, sink.inactive_after) = (Duration::MAX, Duration::MAX);
+        }
         Ok(Self {
-            location: read.location,
-            format: read.format,
-            text: read.text,
-            compression: read.compression,
             overwrites,
             overwritten_partition,
-            roll_bytes,
-            roll_after,
-            inactive_after,
-            gathering: read.gathering,
-            default_partition: read.default_partition,
-            success_file: read.success_file,
-            ignores_losses: read.ignores_losses,
+            ..sink
         })
     }
 }

@@ -1,16 +1,12 @@
 //! Opens a PostgreSQL connection: chooses a host and negotiates TLS.
 
-use std::sync::Arc;
-
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::{ClientConfig, DigitallySignedStruct, SignatureScheme};
+use rustls::ClientConfig;
 use tokio_postgres::config::{SslMode, TargetSessionAttrs};
 use tokio_postgres::error::SqlState;
 use tokio_postgres::{Client, Config};
 use tokio_postgres_rustls::MakeRustlsConnect;
 use tokio_util::task::AbortOnDropHandle;
-use weir_connectors_support::key_stores::PemTexts;
+use weir_connectors_support::tls::{client, unverified_client};
 
 use super::database::{CONNECT_TIMEOUT, Failure, KEEPALIVE, Outcome, within};
 use super::server::{Host, Role, Server};
@@ -103,68 +99,18 @@ fn depends_on_tls(error: &tokio_postgres::Error) -> bool {
 }
 
 fn tls_client(tls: &Tls) -> Outcome<ClientConfig> {
-    let unusable = |error: &dyn std::fmt::Display| Failure::config(format!("TLS: {error}"));
-    if tls.verification == Verification::None {
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let schemes = provider
-            .signature_verification_algorithms
-            .supported_schemes();
-        let builder = ClientConfig::builder_with_provider(provider)
-            .with_safe_default_protocol_versions()
-            .map_err(|error| unusable(&error))?
-            .dangerous()
-            .with_custom_certificate_verifier(Arc::new(AnyCertificate(schemes)));
-        return Ok(builder.with_no_client_auth());
-    }
     let read = |path: &String| {
         std::fs::read_to_string(path)
             .map_err(|error| Failure::config(format!("'sslrootcert' {path}: {error}")))
     };
-    let trusted = tls.ca_file.as_ref().map(read).transpose()?;
-    let checks_host = tls.verification == Verification::CaAndHost;
-    let client =
-        weir_connectors_support::tls::client(&PemTexts { trusted, own: None }, checks_host);
-    Ok(Arc::unwrap_or_clone(
-        client.map_err(|error| unusable(&error))?,
-    ))
-}
-
-/// Encryption without authentication, for `sslmode=prefer` and `require`. A signature proves nothing if any certificate is accepted, and checking
-/// it would reject the X.509 v1 certificates that many servers have.
-#[derive(Debug)]
-struct AnyCertificate(Vec<SignatureScheme>);
-
-impl ServerCertVerifier for AnyCertificate {
-    fn verify_server_cert(
-        &self,
-        _: &CertificateDer<'_>,
-        _: &[CertificateDer<'_>],
-        _: &ServerName<'_>,
-        _: &[u8],
-        _: UnixTime,
-    ) -> Result<ServerCertVerified, rustls::Error> {
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        _: &[u8],
-        _: &CertificateDer<'_>,
-        _: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        Ok(HandshakeSignatureValid::assertion())
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        _: &[u8],
-        _: &CertificateDer<'_>,
-        _: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        Ok(HandshakeSignatureValid::assertion())
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.0.clone()
-    }
+    let config = if tls.verification == Verification::None {
+        unverified_client()
+    } else {
+        let trusted = tls.ca_file.as_ref().map(read).transpose()?;
+        client(
+            trusted.as_deref(),
+            tls.verification == Verification::CaAndHost,
+        )
+    };
+    config.map_err(|error| Failure::config(format!("TLS: {error}")))
 }

@@ -1,98 +1,101 @@
-//! TLS of clients that are Weir's own, or that leave it to rustls. Errors say what is wrong with the certificates; callers add whose they are.
+//! TLS of clients that leave it to rustls. Errors say what is wrong with the certificates; callers add whose they are.
 
 mod private_ca;
 
 use std::sync::Arc;
 
+use openssl::x509::X509;
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::{CryptoProvider, ring};
+use rustls::crypto::{self, WebPkiSupportedAlgorithms, ring};
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{
     CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme,
 };
 
-use crate::key_stores::PemTexts;
 use private_ca::PrivateCa;
 
 type Result<T> = std::result::Result<T, String>;
 
-/// `checks_host`: the server's certificate must be of its host's name.
-pub fn client(texts: &PemTexts, checks_host: bool) -> Result<Arc<ClientConfig>> {
-    let provider = Arc::new(ring::default_provider());
-    let verifier: Arc<dyn ServerCertVerifier> = match &texts.trusted {
-        Some(trusted) => {
-            let verifier = PrivateCa::new(&certificates_of(trusted)?, checks_host, &provider);
-            Arc::new(
-                verifier
-                    .map_err(|error| format!("failed to load trusted CA certificates: {error}"))?,
-            )
-        }
-        None => Arc::new(Verifier {
-            verifier: public_verifier(&provider)?,
+/// `trusted`: certificates in PEM, in place of the system's. `checks_host`: the server's certificate must be of its host's name.
+pub fn client(trusted: Option<&str>, checks_host: bool) -> Result<ClientConfig> {
+    let unusable =
+        |error: &dyn std::fmt::Display| format!("failed to load trusted CA certificates: {error}");
+    let Some(trusted) = trusted else {
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+        let provider = Arc::new(ring::default_provider());
+        let verifier = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider);
+        let verifier = verifier.build().map_err(|error| unusable(&error))?;
+        return config(Trust::Public {
+            verifier,
             checks_host,
-        }),
+        });
     };
+    let certificates = CertificateDer::pem_slice_iter(trusted.as_bytes());
+    let certificates = certificates.collect::<std::result::Result<Vec<_>, _>>();
+    let certificates = certificates.map_err(|error| format!("invalid certificate: {error}"))?;
+    let verifier = PrivateCa::new(&certificates, checks_host).map_err(|error| unusable(&error))?;
+    config(Trust::Private(verifier))
+}
+
+/// Encrypts without authentication.
+pub fn unverified_client() -> Result<ClientConfig> {
+    config(Trust::Anybody)
+}
+
+fn config(trust: Trust) -> Result<ClientConfig> {
+    let provider = Arc::new(ring::default_provider());
+    let algorithms = provider.signature_verification_algorithms;
     let builder = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .map_err(|error| error.to_string())?
         .dangerous()
-        .with_custom_certificate_verifier(verifier);
-    let config = match &texts.own {
-        None => builder.with_no_client_auth(),
-        Some((certificates, key)) => {
-            let key = PrivateKeyDer::from_pem_slice(key.as_bytes());
-            let key = key.map_err(|error| format!("invalid client private key: {error}"))?;
-            let authenticated = builder.with_client_auth_cert(certificates_of(certificates)?, key);
-            authenticated.map_err(|error| error.to_string())?
-        }
-    };
-    Ok(Arc::new(config))
+        .with_custom_certificate_verifier(Arc::new(Verifier { trust, algorithms }));
+    Ok(builder.with_no_client_auth())
 }
 
-fn certificates_of(pem: &str) -> Result<Vec<CertificateDer<'static>>> {
-    let certificates = CertificateDer::pem_slice_iter(pem.as_bytes());
-    let certificates = certificates.collect::<std::result::Result<Vec<_>, _>>();
-    certificates.map_err(|error| format!("invalid certificate: {error}"))
+#[derive(Debug)]
+enum Trust {
+    /// A signature then proves nothing, and checking it would reject the X.509 v1 certificates that many servers have.
+    Anybody,
+    Public {
+        verifier: Arc<WebPkiServerVerifier>,
+        checks_host: bool,
+    },
+    Private(PrivateCa),
 }
 
-fn public_verifier(provider: &Arc<CryptoProvider>) -> Result<Arc<WebPkiServerVerifier>> {
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-    let verifier =
-        WebPkiServerVerifier::builder_with_provider(Arc::new(roots), Arc::clone(provider));
-    verifier
-        .build()
-        .map_err(|error| format!("failed to load trusted CA certificates: {error}"))
-}
-
-/// The usual one, but a wrong name may be let pass, as 'ssl.endpoint.identification.algorithm' = '' says.
 #[derive(Debug)]
 struct Verifier {
-    verifier: Arc<WebPkiServerVerifier>,
-    checks_host: bool,
+    trust: Trust,
+    algorithms: WebPkiSupportedAlgorithms,
 }
 
 impl ServerCertVerifier for Verifier {
     fn verify_server_cert(
         &self,
-        end_entity: &CertificateDer<'_>,
+        certificate: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
         name: &ServerName<'_>,
         ocsp: &[u8],
         now: UnixTime,
     ) -> std::result::Result<ServerCertVerified, rustls::Error> {
         use CertificateError::{NotValidForName, NotValidForNameContext};
-        // The name is what is checked last.
-        let verified = self
-            .verifier
-            .verify_server_cert(end_entity, intermediates, name, ocsp, now);
-        match verified {
-            Err(rustls::Error::InvalidCertificate(
-                NotValidForName | NotValidForNameContext { .. },
-            )) if !self.checks_host => Ok(ServerCertVerified::assertion()),
-            other => other,
+        match &self.trust {
+            Trust::Anybody => Ok(ServerCertVerified::assertion()),
+            Trust::Private(authority) => authority.verify_server(certificate, intermediates, name),
+            Trust::Public {
+                verifier,
+                checks_host,
+            } => match verifier.verify_server_cert(certificate, intermediates, name, ocsp, now) {
+                // The name is what is checked last.
+                Err(rustls::Error::InvalidCertificate(
+                    NotValidForName | NotValidForNameContext { .. },
+                )) if !checks_host => Ok(ServerCertVerified::assertion()),
+                other => other,
+            },
         }
     }
 
@@ -102,21 +105,29 @@ impl ServerCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> std::result::Result<HandshakeSignatureValid, rustls::Error> {
-        self.verifier
-            .verify_tls12_signature(message, certificate, signature)
+        if matches!(self.trust, Trust::Anybody) {
+            return Ok(HandshakeSignatureValid::assertion());
+        }
+        crypto::verify_tls12_signature(message, certificate, signature, &self.algorithms)
     }
 
+    /// By the bare key, because rustls cannot parse the X.509 v1 certificates that `openssl x509 -req` makes.
     fn verify_tls13_signature(
         &self,
         message: &[u8],
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> std::result::Result<HandshakeSignatureValid, rustls::Error> {
-        self.verifier
-            .verify_tls13_signature(message, certificate, signature)
+        if matches!(self.trust, Trust::Anybody) {
+            return Ok(HandshakeSignatureValid::assertion());
+        }
+        let key =
+            X509::from_der(certificate).and_then(|parsed| parsed.public_key()?.public_key_to_der());
+        let key = key.map_err(|_| CertificateError::BadEncoding)?.into();
+        crypto::verify_tls13_signature_with_raw_key(message, &key, signature, &self.algorithms)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.verifier.supported_verify_schemes()
+        self.algorithms.supported_schemes()
     }
 }

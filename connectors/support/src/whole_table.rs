@@ -71,9 +71,7 @@ impl WholeTable {
             }),
         }
     }
-}
 
-impl WholeTable {
     /// Of a connector that reads the table by `open_source`.
     pub fn of_source(
         spec: &v1::Source,

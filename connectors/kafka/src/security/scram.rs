@@ -32,13 +32,6 @@ impl Hash {
             Self::Sha512 => pbkdf2::PBKDF2_HMAC_SHA512,
         }
     }
-
-    fn digest(self) -> &'static digest::Algorithm {
-        match self {
-            Self::Sha256 => &digest::SHA256,
-            Self::Sha512 => &digest::SHA512,
-        }
-    }
 }
 
 /// One authentication.
@@ -84,7 +77,8 @@ impl<'a> Scram<'a> {
         let salt = BASE64_STANDARD.decode(field("s=")?).ok()?;
         let iterations = field("i=")?.parse::<u32>().ok();
         let iterations = iterations.filter(|count| *count <= ITERATIONS_MAX);
-        let mut salted = vec![0; self.hash.digest().output_len()];
+        let algorithm = self.hash.hmac().digest_algorithm();
+        let mut salted = vec![0; algorithm.output_len()];
         pbkdf2::derive(
             self.hash.pbkdf2(),
             std::num::NonZeroU32::new(iterations?)?,
@@ -95,7 +89,7 @@ impl<'a> Scram<'a> {
         let sign =
             |key: &[u8], text: &[u8]| hmac::sign(&hmac::Key::new(self.hash.hmac(), key), text);
         let client_key = sign(&salted, b"Client Key");
-        let stored = digest::digest(self.hash.digest(), client_key.as_ref());
+        let stored = digest::digest(algorithm, client_key.as_ref());
         let without_proof = format!("c={BINDING},r={nonce}");
         let signed = format!("{},{challenge},{without_proof}", self.first_bare);
         let signature = sign(stored.as_ref(), signed.as_bytes());

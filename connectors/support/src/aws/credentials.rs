@@ -45,7 +45,8 @@ pub enum Credentials {
         name: Option<String>,
     },
     Role {
-        role: Role,
+        arn: String,
+        session_name: String,
         external_id: Option<String>,
         sts_endpoint: Option<String>,
         /// Whose credentials assume the role.
@@ -57,12 +58,6 @@ pub enum Credentials {
         session_name: Option<String>,
         token_file: Option<PathBuf>,
     },
-}
-
-#[derive(Debug, Clone)]
-pub struct Role {
-    pub arn: String,
-    pub session_name: String,
 }
 
 impl Credentials {
@@ -78,10 +73,7 @@ impl Credentials {
         let path = text("profile.path").map(PathBuf::from);
         let name = text("profile.name").map(str::to_owned);
         let session_name = text("role.sessionName");
-        let role = text("role.arn").map(|arn| Role {
-            arn: arn.to_owned(),
-            session_name: session_name.unwrap_or(SESSION).to_owned(),
-        });
+        let role_arn = text("role.arn").map(str::to_owned);
         let external_id = text("role.externalId").map(str::to_owned);
         let sts_endpoint = text("role.stsEndpoint").map(str::to_owned);
         let token_file = text("webIdentityToken.file").map(PathBuf::from);
@@ -102,21 +94,17 @@ impl Credentials {
             "ENV_VAR" => Self::Environment,
             "PROFILE" => Self::Profile { path, name },
             "ASSUME_ROLE" => {
-                required("role.arn")?;
                 let nested = format!("{prefix}.role.provider");
-                let base = Self::read(reader, &nested, &nested)?;
-                let Some(role) = role else {
-                    return Err(Error::Internal("a role without ARN".to_owned()));
-                };
                 Self::Role {
-                    role,
+                    arn: required("role.arn")?.to_owned(),
+                    session_name: session_name.unwrap_or(SESSION).to_owned(),
                     external_id,
                     sts_endpoint,
-                    base: Box::new(base),
+                    base: Box::new(Self::read(reader, &nested, &nested)?),
                 }
             }
             "WEB_IDENTITY_TOKEN" => Self::WebIdentity {
-                role_arn: role.map(|role| role.arn),
+                role_arn,
                 session_name: session_name.map(str::to_owned),
                 token_file,
             },
@@ -134,10 +122,8 @@ impl Credentials {
     /// The credentials of a role that these assume.
     pub fn assume(self, arn: &str, session_name: Option<&str>, external_id: Option<&str>) -> Self {
         Self::Role {
-            role: Role {
-                arn: arn.to_owned(),
-                session_name: session_name.unwrap_or(SESSION).to_owned(),
-            },
+            arn: arn.to_owned(),
+            session_name: session_name.unwrap_or(SESSION).to_owned(),
             external_id: external_id.map(str::to_owned),
             sts_endpoint: None,
             base: Box::new(self),
@@ -192,7 +178,8 @@ impl Credentials {
                 super::profile::provider(builder, path.as_deref(), name.as_deref()).await
             }
             Self::Role {
-                role,
+                arn,
+                session_name,
                 external_id,
                 sts_endpoint,
                 base,
@@ -202,8 +189,8 @@ impl Credentials {
                 if let Some(base) = base {
                     sts.set_credentials_provider(Some(base));
                 }
-                let mut builder = AssumeRoleProvider::builder(&role.arn)
-                    .session_name(&role.session_name)
+                let mut builder = AssumeRoleProvider::builder(arn)
+                    .session_name(session_name)
                     .configure(&sts.build());
                 if let Some(id) = external_id {
                     builder = builder.external_id(id);

@@ -11,10 +11,9 @@ use openssl::stack::Stack;
 use openssl::x509::store::X509StoreBuilder;
 use openssl::x509::verify::{X509CheckFlags, X509VerifyFlags, X509VerifyParam};
 use openssl::x509::{X509, X509PurposeId, X509StoreContext, X509VerifyResult};
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::{self, CryptoProvider, WebPkiSupportedAlgorithms};
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::{CertificateError, DigitallySignedStruct, OtherError, SignatureScheme};
+use rustls::client::danger::ServerCertVerified;
+use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::{CertificateError, OtherError};
 
 /// OpenSSL's codes for a chain that ends at no trusted certificate.
 const UNKNOWN_ISSUER: [i32; 5] = [2, 18, 19, 20, 21];
@@ -26,15 +25,10 @@ const AUTHENTICATION_LEVEL: i32 = 2;
 pub(super) struct PrivateCa {
     trusted: Vec<X509>,
     checks_host: bool,
-    algorithms: WebPkiSupportedAlgorithms,
 }
 
 impl PrivateCa {
-    pub(super) fn new(
-        trusted: &[CertificateDer<'_>],
-        checks_host: bool,
-        provider: &CryptoProvider,
-    ) -> io::Result<Self> {
+    pub(super) fn new(trusted: &[CertificateDer<'_>], checks_host: bool) -> io::Result<Self> {
         let trusted = trusted.iter().filter_map(|der| X509::from_der(der).ok());
         let trusted: Vec<X509> = trusted.collect();
         if trusted.is_empty() {
@@ -43,7 +37,6 @@ impl PrivateCa {
         Ok(Self {
             trusted,
             checks_host,
-            algorithms: provider.signature_verification_algorithms,
         })
     }
 
@@ -81,23 +74,12 @@ impl PrivateCa {
             })
         })
     }
-}
 
-fn lists_addresses(certificate: &CertificateDer<'_>) -> bool {
-    let names = X509::from_der(certificate)
-        .ok()
-        .and_then(|certificate| certificate.subject_alt_names());
-    names.is_some_and(|names| names.iter().any(|name| name.ipaddress().is_some()))
-}
-
-impl ServerCertVerifier for PrivateCa {
-    fn verify_server_cert(
+    pub(super) fn verify_server(
         &self,
         certificate: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
         name: &ServerName<'_>,
-        _: &[u8],
-        _: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
         let text = name.to_str();
         let by_name = || {
@@ -128,30 +110,11 @@ impl ServerCertVerifier for PrivateCa {
             Err(CertificateError::Other(OtherError(Arc::new(result))).into())
         }
     }
+}
 
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        crypto::verify_tls12_signature(message, certificate, signature, &self.algorithms)
-    }
-
-    /// By the bare key, because rustls cannot parse the X.509 v1 certificates that `openssl x509 -req` makes.
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        let key =
-            X509::from_der(certificate).and_then(|parsed| parsed.public_key()?.public_key_to_der());
-        let key = key.map_err(|_| CertificateError::BadEncoding)?.into();
-        crypto::verify_tls13_signature_with_raw_key(message, &key, signature, &self.algorithms)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.algorithms.supported_schemes()
-    }
+fn lists_addresses(certificate: &CertificateDer<'_>) -> bool {
+    let names = X509::from_der(certificate)
+        .ok()
+        .and_then(|certificate| certificate.subject_alt_names());
+    names.is_some_and(|names| names.iter().any(|name| name.ipaddress().is_some()))
 }
