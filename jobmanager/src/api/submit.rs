@@ -84,10 +84,6 @@ async fn submit_with(
     let known = leader.term.view().jobs_of_request(&request_id);
     if let Some(first) = known.first() {
         visibility::check_job(caller, first)?;
-        if first.request_digest.is_empty() {
-            let (graphs, recovery) = plan(leader, caller, job_defaults, request).await?;
-            request_id::check_plan(&known, &recovery.new_jobs(graphs))?;
-        }
         request_id::check_digest(&known, &digest)?;
         return Ok((known.iter().map(|job| job.job_id.clone()).collect(), None));
     }

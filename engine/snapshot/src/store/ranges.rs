@@ -1,22 +1,20 @@
 //! Downloads a large object over several connections, because S3 limits the rate of each.
 
-use std::io::{self, Read as _, SeekFrom};
+use std::io::{self, SeekFrom};
 use std::ops::Range;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use tokio::io::{AsyncSeekExt as _, AsyncWriteExt as _};
-use xxhash_rust::xxh3::Xxh3;
 
 use super::reading::resumed;
 use super::{FileInfo, Store, local_error};
-use crate::{Result, SnapshotError};
+use crate::{Result, SnapshotError, file_info};
 
 /// Long enough to hide the latency of its request.
 pub(super) const RANGE_BYTES: u64 = 8 << 20;
 /// For one file. Callers download several files at a time.
 const PARALLEL_RANGES: usize = 4;
-const HASH_BUFFER_BYTES: usize = 256 << 10;
 
 impl Store {
     /// Fills an empty file from S3. The pieces go straight to the file, so memory does not grow with the ranges.
@@ -38,7 +36,7 @@ impl Store {
         done.try_collect::<()>().await?;
         // The checksum needs the bytes in order. They are still in the page cache.
         let file = to.to_owned();
-        let hashed = tokio::task::spawn_blocking(move || hash(file)).await;
+        let hashed = tokio::task::spawn_blocking(move || file_info(&file)).await;
         let hashed = hashed.unwrap_or_else(|error| Err(io::Error::other(error)));
         hashed.map_err(|error| local_error(format!("cannot read {}", to.display()), error))
     }
@@ -62,17 +60,4 @@ impl Store {
         }
         file.flush().await.map_err(unwritable)
     }
-}
-
-fn hash(path: PathBuf) -> io::Result<FileInfo> {
-    let mut file = std::fs::File::open(path)?;
-    let (mut hasher, mut buffer, mut size_bytes) = (Xxh3::new(), vec![0; HASH_BUFFER_BYTES], 0);
-    while let length @ 1.. = file.read(&mut buffer)? {
-        hasher.update(&buffer[..length]);
-        size_bytes += length as u64;
-    }
-    Ok(FileInfo {
-        size_bytes,
-        checksum: hasher.digest(),
-    })
 }
