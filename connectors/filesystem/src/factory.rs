@@ -2,18 +2,26 @@
 
 use std::sync::Arc;
 
-use arrow::datatypes::Schema;
+use arrow::datatypes::{Schema, SchemaRef};
+use weir_connectors_api::columns::check_metadata;
 use weir_connectors_api::replay::Replayable;
+use weir_connectors_api::skipped_records::{check_offset, invalid_split};
 use weir_connectors_api::{
-    ConnectionCheck, ConnectorFactory, Factories, Location, LookupContext, LookupFactory,
-    LookupOptions, OptionClass, OptionReader, Options, Partitioning, SecretOption, SinkContext,
-    SinkDescription, SinkFactory, SourceContext, SourceDescription, SourceFactory,
+    CacheKind, ConnectionCheck, ConnectorFactory, Factories, Location, LookupContext,
+    LookupFactory, LookupOptions, OVERWRITE_OPTION, OptionClass, OptionReader, Options,
+    Partitioning, SecretOption, SinkContext, SinkDescription, SinkFactory, SourceContext,
+    SourceDescription, SourceFactory,
 };
+use weir_connectors_formats::{Layout, RecordKind};
 use weir_connectors_support::aws;
-use weir_dataflow::{LookupTable, Result, SinkWriter, SourceReader};
+use weir_connectors_support::whole_table::WholeTable;
+use weir_dataflow::{Error, LookupTable, Result, SinkWriter, SourceReader};
 use weir_proto::v1;
 
 use crate::option_classes::OPTION_CLASSES;
+use crate::options::{Gathering, SinkOptions, SourceOptions};
+use crate::partition::{self, Partitioner};
+use crate::{content, sink, source};
 
 /// The connectors of this crate.
 pub const FACTORIES: Factories = &[&FileSystem];
@@ -74,7 +82,23 @@ impl SourceFactory for FileSystem {
         schema: &Schema,
         _: &[u32],
     ) -> Result<SourceDescription> {
-        crate::describe_source(options, schema)
+        let read = SourceOptions::read(options)?;
+        let metadata = crate::metadata();
+        check_metadata("filesystem", schema, &metadata)?;
+        partition::check(schema)?;
+        let layout = Layout::new(&Arc::new(schema.clone()));
+        match read.format.container() {
+            Some(container) => container.check(layout.physical())?,
+            None => {
+                read.format.decoder(layout.physical(), layout.physical())?;
+            }
+        }
+        Ok(SourceDescription {
+            bounded: read.monitor_interval.is_none(),
+            emits_updates: read.format.emits_updates(),
+            emits_upserts: false,
+            metadata,
+        })
     }
 
     fn open(
@@ -83,7 +107,9 @@ impl SourceFactory for FileSystem {
         spec: &v1::Source,
         context: SourceContext,
     ) -> Result<Box<dyn SourceReader>> {
-        crate::open_source(options, spec, context)
+        let mut options = SourceOptions::read(options)?;
+        options.format = options.format.for_source(spec, &context)?;
+        Ok(Box::new(source::FileReader::open(options, spec, context)?))
     }
 
     fn check_skipped_record(
@@ -92,7 +118,21 @@ impl SourceFactory for FileSystem {
         _: &v1::Source,
         position: &v1::RecordPosition,
     ) -> Result<()> {
-        crate::check_skipped_record(options, position)
+        let format = SourceOptions::read(options)?.format;
+        format.check_skippable()?;
+        if format.container().is_some() {
+            return Err(Error::Config(format!(
+                "cannot skip a record in a file of format '{}'; replace or remove the file",
+                format.name()
+            )));
+        }
+        if position.split.is_empty() || position.split.ends_with('/') {
+            return Err(invalid_split(
+                &position.split,
+                "a file's URL, or its path below the table's directory",
+            ));
+        }
+        check_offset::<u64>(&position.offset, "the byte at which the record starts")
     }
 
     /// A monitored directory need not exist.
@@ -112,7 +152,50 @@ impl SinkFactory for FileSystem {
         schema: &Schema,
         _: &[u32],
     ) -> Result<SinkDescription> {
-        crate::describe_sink(options, schema)
+        if options.keys().any(|key| key == OVERWRITE_OPTION) {
+            return Err(Error::Config(format!(
+                "connector 'filesystem' has no option '{OVERWRITE_OPTION}'; use INSERT OVERWRITE"
+            )));
+        }
+        let read = SinkOptions::read(options)?;
+        read.text.check_writable()?;
+        // Whoever reads such a table leaves out the first line of each file: here it would be a row.
+        if read.format.has_header() {
+            return Err(Error::Config(
+            "'csv.ignore-first-line' applies only to reading, because the sink writes no header \
+             line; write to a table without this option"
+                .to_owned(),
+        ));
+        }
+        let schema: SchemaRef = Arc::new(schema.clone());
+        check_metadata("filesystem", &schema, &[])?;
+        partition::check(&schema)?;
+        if let Some(time) = read
+            .success_file
+            .as_ref()
+            .and_then(|file| file.time.as_ref())
+        {
+            time.check(&schema)?;
+        }
+        let partitioner = Partitioner::new(&schema, read.default_partition.clone());
+        if partitioner.schema().fields().is_empty() {
+            return Err(Error::Config(
+            "all columns are in PARTITIONED BY; at least one column must not be a partition column"
+                .to_owned(),
+        ));
+        }
+        content::Portions::new(&read.format, partitioner.schema())?;
+        let keys = partitioner.keys();
+        let gathers = match read.gathering {
+            Gathering::None => false,
+            Gathering::Partitions => !keys.is_empty(),
+            Gathering::Compaction => true,
+        };
+        Ok(SinkDescription {
+            accepts: read.format.accepts(),
+            transactional: true,
+            gathered_by: gathers.then(|| keys.to_vec()),
+        })
     }
 
     fn open(
@@ -121,7 +204,8 @@ impl SinkFactory for FileSystem {
         _: &v1::Sink,
         context: SinkContext,
     ) -> Result<Box<dyn SinkWriter>> {
-        crate::open_sink(options, context)
+        let options = SinkOptions::read(options)?;
+        Ok(Box::new(sink::FileWriter::open(options, context)?))
     }
 
     /// Each subtask has its own files.
@@ -131,8 +215,22 @@ impl SinkFactory for FileSystem {
 }
 
 impl LookupFactory for FileSystem {
+    /// Files are not asked by key, but read as a whole.
     fn describe(&self, options: OptionReader<'_>, schema: &Schema, _: &[usize]) -> Result<()> {
-        crate::describe_lookup(options, schema)
+        let described = SourceFactory::describe(self, options, schema, &[])?;
+        match (described.bounded, described.emits_updates) {
+        (true, false) => Ok(()),
+        (true, true) => Err(Error::Config(
+            "connector 'filesystem': a lookup join with a changelog format is not supported yet"
+                .to_owned(),
+        )),
+        (false, _) => Err(Error::Config(
+            "connector 'filesystem': a table with 'source.monitor-interval' is unbounded and \
+             cannot be used in a lookup join; to reload it periodically, set 'lookup.cache' = \
+             'FULL' and 'lookup.full-cache.periodic-reload.interval' instead"
+                .to_owned(),
+        )),
+    }
     }
 
     fn open(
@@ -141,7 +239,18 @@ impl LookupFactory for FileSystem {
         spec: &v1::Source,
         context: &LookupContext,
     ) -> Result<(Arc<dyn LookupTable>, LookupOptions)> {
-        crate::open_lookup(options, spec, context)
+        let mut lookup = SourceOptions::read(options)?.lookup;
+        let reload = match lookup.cache {
+            CacheKind::Full { reload } => reload,
+            _ => None,
+        };
+        lookup.cache = CacheKind::Full { reload };
+        let table = WholeTable::of_source(spec, context, reload, |options, spec, context| {
+            let mut options = SourceOptions::read(options)?;
+            options.kind = RecordKind::Lookup;
+            Ok(Box::new(source::FileReader::open(options, spec, context)?))
+        });
+        Ok((Arc::new(table), lookup))
     }
 }
 

@@ -23,7 +23,7 @@ pub use audit::CreatedJobs;
 pub use client::{client_credentials, is_loopback, plain_text_warning, tls_material};
 pub use error::AccessError;
 pub use grpc::GrpcLayer;
-pub use local::{Identity, LocalApi, LocalChannel};
+pub use local::{Identity, LocalApi};
 pub use policy::{is_long_poll, is_user_method};
 pub use principal::Principal;
 pub use server::{ServerAccess, ensure_cluster_token};

@@ -6,7 +6,6 @@
 use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::task::{Context, Poll};
 
 use futures::future::BoxFuture;
 use http::header::AUTHORIZATION;
@@ -71,41 +70,23 @@ impl LocalApi {
         drop(services);
     }
 
-    /// A channel for tonic clients whose calls act as `identity`.
-    pub fn channel(&self, identity: Identity) -> LocalChannel {
+    /// A channel for tonic clients whose calls act as `identity`. It ignores `grpc-timeout`; drop a call to cancel it.
+    pub fn channel(&self, identity: Identity) -> Services {
         let api = self.clone();
-        LocalChannel { api, identity }
-    }
-}
-
-/// See [`LocalApi::channel`]. It ignores `grpc-timeout`; drop a call to cancel it.
-#[derive(Clone)]
-pub struct LocalChannel {
-    api: LocalApi,
-    identity: Identity,
-}
-
-impl std::fmt::Debug for LocalChannel {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("LocalChannel").finish_non_exhaustive()
-    }
-}
-
-impl Service<Request<Body>> for LocalChannel {
-    type Response = Response<Body>;
-    type Error = Infallible;
-    type Future = BoxFuture<'static, Result<Response<Body>, Infallible>>;
-
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        Poll::Ready(Ok(()))
+        Services::new(tower::service_fn(move |request| {
+            api.call(identity.clone(), request)
+        }))
     }
 
-    fn call(&mut self, mut request: Request<Body>) -> Self::Future {
-        let Some(services) = self.api.0.read().clone() else {
+    fn call(
+        &self,
+        identity: Identity,
+        mut request: Request<Body>,
+    ) -> BoxFuture<'static, Result<Response<Body>, Infallible>> {
+        let Some(services) = self.0.read().clone() else {
             let status = Status::unavailable("the job manager is starting or shutting down");
             return Box::pin(std::future::ready(Ok(status.into_http())));
         };
-        let identity = self.identity.clone();
         request.headers_mut().remove(AUTHORIZATION);
         if let Some(authorization) = identity.evidence.authorization.clone() {
             request.headers_mut().insert(AUTHORIZATION, authorization);

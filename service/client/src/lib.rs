@@ -78,8 +78,10 @@ impl Client {
     /// # Errors
     /// If there is no address, or one is malformed.
     pub fn new(addresses: &[String], credentials: Credentials) -> Result<Self, TransportError> {
+        let search = LeaderSearch::new(addresses, credentials)?;
+        let attempt = move |request: Request<Body>| search.clone().attempt(request);
         Ok(Self {
-            attempts: Attempts::new(LeaderSearch::new(addresses, credentials)?),
+            attempts: Attempts::new(tower::service_fn(attempt)),
             patience: Patience::new(REMOTE_WAIT, Some(addresses.join(", ").into())),
         })
     }

@@ -2,15 +2,13 @@
 
 use std::error::Error;
 use std::sync::Arc;
-use std::task::{Context, Poll};
 
-use futures::future::BoxFuture;
 use http::{Request, Response, StatusCode};
 use http_body_util::{BodyExt, Limited};
 use parking_lot::Mutex;
 use tonic::body::Body;
 use tonic::{Code, Status};
-use tower::{BoxError, Service, ServiceExt};
+use tower::{BoxError, ServiceExt};
 use weir_common::limits::{CONTROL_CALL_TIMEOUT, EXCHANGE_MESSAGE_BYTES};
 use weir_common::problem::{Action, ErrorCode, Problem, with_causes};
 use weir_proto::transport::{Channel, Credentials, TransportError, tls_hint};
@@ -48,7 +46,7 @@ impl LeaderSearch {
         Ok(Self { credentials, known })
     }
 
-    async fn attempt(self, request: Request<Body>) -> Result<Response<Body>, Status> {
+    pub async fn attempt(self, request: Request<Body>) -> Result<Response<Body>, Status> {
         let method = Method::find(request.uri().path());
         let is_unary = method.as_ref().is_some_and(Method::is_unary);
         let timeout = method.map_or(CONTROL_CALL_TIMEOUT, |method| method.timeout());
@@ -165,18 +163,4 @@ fn is_refused(error: &(dyn Error + 'static)) -> bool {
     std::iter::successors(Some(error), |&error| error.source())
         .filter_map(|cause| cause.downcast_ref::<std::io::Error>())
         .any(|cause| cause.kind() == std::io::ErrorKind::ConnectionRefused)
-}
-
-impl Service<Request<Body>> for LeaderSearch {
-    type Response = Response<Body>;
-    type Error = Status;
-    type Future = BoxFuture<'static, Result<Response<Body>, Status>>;
-
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Status>> {
-        Poll::Ready(Ok(()))
-    }
-
-    fn call(&mut self, request: Request<Body>) -> Self::Future {
-        Box::pin(self.clone().attempt(request))
-    }
 }

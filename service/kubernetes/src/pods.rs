@@ -11,8 +11,8 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use futures::FutureExt;
-use futures::future::{BoxFuture, try_join_all};
+use async_trait::async_trait;
+use futures::future::try_join_all;
 use k8s_openapi::api::core::v1::{Pod, PodTemplate};
 use kube::Api;
 use kube::api::{DeleteParams, ListParams, PostParams};
@@ -59,15 +59,6 @@ impl PodBackend {
         template.map_err(Error::during(format!("read the pod template {name}")))
     }
 
-    async fn list_pods(&self) -> Result<Vec<Instance>, BackendError> {
-        let lists = Vec::from_iter(
-            self.all_templates()
-                .into_iter()
-                .map(|name| self.list_pods_of(name)),
-        );
-        Ok(try_join_all(lists).await?.concat())
-    }
-
     async fn list_pods_of(&self, template: &str) -> Result<Vec<Instance>, BackendError> {
         let selector = format!("{}={template}", manifest::TEMPLATE_LABEL);
         let pods = self
@@ -82,8 +73,30 @@ impl PodBackend {
         let instance = |pod| state::instance(pod, revision.as_deref());
         Ok(pods.items.iter().filter_map(instance).collect())
     }
+}
 
-    async fn create_pod(&self, spec: &InstanceSpec) -> Result<(), BackendError> {
+impl From<Error> for BackendError {
+    fn from(error: Error) -> Self {
+        Self(error.to_string())
+    }
+}
+
+#[async_trait]
+impl Backend for PodBackend {
+    fn slots(&self) -> u32 {
+        self.slots
+    }
+
+    async fn list(&self) -> Result<Vec<Instance>, BackendError> {
+        let lists = Vec::from_iter(
+            self.all_templates()
+                .into_iter()
+                .map(|name| self.list_pods_of(name)),
+        );
+        Ok(try_join_all(lists).await?.concat())
+    }
+
+    async fn start(&self, spec: &InstanceSpec) -> Result<(), BackendError> {
         let profile = PoolName::of(&spec.pool).profile;
         let key = match profile {
             "" => "provisioner.kubernetes.pod_template".to_owned(),
@@ -105,7 +118,7 @@ impl PodBackend {
         }
     }
 
-    async fn delete_pod(&self, instance: &str, mode: StopMode) -> Result<(), BackendError> {
+    async fn stop(&self, instance: &str, mode: StopMode) -> Result<(), BackendError> {
         let parameters = match mode {
             // The kubelet sends SIGTERM and waits for the pod's termination grace period.
             StopMode::Drain => DeleteParams::default(),
@@ -125,33 +138,5 @@ impl PodBackend {
             deleted.map_err(Error::during(format!("delete the pod {name}")))?;
         }
         Ok(())
-    }
-}
-
-impl From<Error> for BackendError {
-    fn from(error: Error) -> Self {
-        Self(error.to_string())
-    }
-}
-
-impl Backend for PodBackend {
-    fn slots(&self) -> u32 {
-        self.slots
-    }
-
-    fn list(&self) -> BoxFuture<'_, Result<Vec<Instance>, BackendError>> {
-        self.list_pods().boxed()
-    }
-
-    fn start<'a>(&'a self, spec: &'a InstanceSpec) -> BoxFuture<'a, Result<(), BackendError>> {
-        self.create_pod(spec).boxed()
-    }
-
-    fn stop<'a>(
-        &'a self,
-        name: &'a str,
-        mode: StopMode,
-    ) -> BoxFuture<'a, Result<(), BackendError>> {
-        self.delete_pod(name, mode).boxed()
     }
 }

@@ -1,6 +1,6 @@
 //! The interface to whatever runs task managers.
 
-use futures::future::BoxFuture;
+use async_trait::async_trait;
 
 /// A task manager to start.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -52,19 +52,19 @@ pub struct BackendError(pub String);
 /// Starts, lists and stops the task managers of one cluster.
 ///
 /// Only the leader calls it. The caller bounds each call with a timeout and retries with backoff.
+#[async_trait]
 pub trait Backend: Send + Sync {
     /// Slots of each task manager that it starts.
     fn slots(&self) -> u32;
 
     /// All instances of this cluster, including those that earlier leaders started. The result
     /// must reflect every call to [`Self::start`] that has returned.
-    fn list(&self) -> BoxFuture<'_, Result<Vec<Instance>, BackendError>>;
+    async fn list(&self) -> Result<Vec<Instance>, BackendError>;
 
     /// Creates an instance, without waiting for it to run.
-    fn start<'a>(&'a self, spec: &'a InstanceSpec) -> BoxFuture<'a, Result<(), BackendError>>;
+    async fn start(&self, spec: &InstanceSpec) -> Result<(), BackendError>;
 
     /// Stops an instance and removes what is left of it, without waiting for it to exit.
     /// Idempotent, and succeeds for an unknown name.
-    fn stop<'a>(&'a self, name: &'a str, mode: StopMode)
-    -> BoxFuture<'a, Result<(), BackendError>>;
+    async fn stop(&self, name: &str, mode: StopMode) -> Result<(), BackendError>;
 }

@@ -14,7 +14,8 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use futures::future::{BoxFuture, FutureExt, join_all};
+use async_trait::async_trait;
+use futures::future::join_all;
 use tokio::io::AsyncReadExt;
 use weir_common::config::Config;
 
@@ -115,26 +116,23 @@ async fn read_metrics(directory: &InstanceDirectory) -> io::Result<String> {
     Ok(page)
 }
 
+#[async_trait]
 impl Backend for ProcessBackend {
     fn slots(&self) -> u32 {
         self.slots
     }
 
-    fn list(&self) -> BoxFuture<'_, Result<Vec<Instance>, BackendError>> {
-        async move { Ok(self.call(Supervisor::list).await?) }.boxed()
+    async fn list(&self) -> Result<Vec<Instance>, BackendError> {
+        Ok(self.call(Supervisor::list).await?)
     }
 
-    fn start<'a>(&'a self, spec: &'a InstanceSpec) -> BoxFuture<'a, Result<(), BackendError>> {
+    async fn start(&self, spec: &InstanceSpec) -> Result<(), BackendError> {
         let spec = spec.clone();
-        async move { Ok(self.call(move |it| it.start(&spec)).await?) }.boxed()
+        Ok(self.call(move |it| it.start(&spec)).await?)
     }
 
-    fn stop<'a>(
-        &'a self,
-        name: &'a str,
-        mode: StopMode,
-    ) -> BoxFuture<'a, Result<(), BackendError>> {
+    async fn stop(&self, name: &str, mode: StopMode) -> Result<(), BackendError> {
         let name = name.to_owned();
-        async move { Ok(self.call(move |it| it.stop(&name, mode)).await?) }.boxed()
+        Ok(self.call(move |it| it.stop(&name, mode)).await?)
     }
 }
