@@ -330,8 +330,9 @@ impl Services {
             .map_err(|error| JobManagerError::Server(error.to_string()))?;
         let (_, health) = tonic_health::server::health_reporter();
         let bytes = limits::CONTROL_MESSAGE_BYTES;
-        let catalogs = CatalogServiceServer::new(Catalogs::new(self.jobs.leader.clone()))
-            .max_decoding_message_size(bytes);
+        let leader = self.jobs.leader.clone();
+        let catalogs =
+            CatalogServiceServer::new(Catalogs { leader }).max_decoding_message_size(bytes);
         let catalogs = Forwarding::new(catalogs, self.raft.raft.clone(), links.clone());
         let leader = self.jobs.leader.clone();
         let applications = ApplicationServiceServer::new(ApplicationApi { leader })

@@ -25,6 +25,7 @@ use weir_proto::v1::application_service_server::ApplicationService;
 use super::{errors, request_id};
 use crate::api::errors::propose_status;
 use crate::api::errors::{check_snapshot_name, refused};
+use crate::api::job_service::current;
 use crate::api::visibility::check_application;
 use crate::application;
 use crate::job::programs::Uploads;
@@ -114,18 +115,10 @@ impl Call {
 }
 
 impl ApplicationApi {
-    /// The leadership, once its state is as new as the call.
-    async fn current(&self) -> Result<Arc<Layers>, Status> {
-        let leader = self.leader.get()?;
-        let confirmed = leader.term.raft.read_barrier().await;
-        confirmed.map_err(|error| propose_status(&error))?;
-        Ok(leader)
-    }
-
     async fn call(&self, caller: Principal, name: &str, request_id: &str) -> Result<Call, Status> {
         check_application_name(name)?;
         request_id::check_length(request_id)?;
-        let leader = self.current().await?;
+        let leader = current(&self.leader).await?;
         application::follow_ended_job(&leader.applications, name)
             .await
             .map_err(|error| propose_status(&error))?;
@@ -145,7 +138,7 @@ impl ApplicationApi {
         mut look: impl FnMut(&Layers) -> Result<(T, bool), Status>,
     ) -> Answer<T> {
         let deadline = tokio::time::Instant::now() + Duration::from_millis(wait_ms).min(MAX_WAIT);
-        let mut changes = self.current().await?.applications.changes();
+        let mut changes = current(&self.leader).await?.applications.changes();
         loop {
             let (answer, is_ready) = look(&*self.leader.get()?)?;
             let now = tokio::time::Instant::now();
@@ -182,7 +175,7 @@ impl ApplicationService for ApplicationApi {
         request: Request<v1::InferTableRequest>,
     ) -> Answer<v1::InferTableResponse> {
         let (caller, request) = open(request)?;
-        let leader = self.current().await?;
+        let leader = current(&self.leader).await?;
         let response = trial::infer_table(&leader, &caller, request).await?;
         Ok(Response::new(response))
     }
@@ -192,7 +185,7 @@ impl ApplicationService for ApplicationApi {
         request: Request<v1::TestScriptRequest>,
     ) -> Answer<v1::TestScriptResponse> {
         let (caller, request) = open(request)?;
-        let leader = self.current().await?;
+        let leader = current(&self.leader).await?;
         let response = trial::test_script(&leader, &caller, request).await?;
         Ok(Response::new(response))
     }
@@ -396,7 +389,7 @@ impl ApplicationService for ApplicationApi {
         request: Request<v1::RecoverApplicationsRequest>,
     ) -> Answer<v1::RecoverApplicationsResponse> {
         let (caller, request) = open(request)?;
-        let leader = self.current().await?;
+        let leader = current(&self.leader).await?;
         let recovered =
             application::recovery::on_request(&leader.applications, &request, &caller.name);
         Ok(Response::new(recovered.await?))
@@ -407,7 +400,7 @@ impl ApplicationService for ApplicationApi {
         request: Request<v1::ListStandaloneSnapshotsRequest>,
     ) -> Answer<v1::ListStandaloneSnapshotsResponse> {
         let (caller, request) = open(request)?;
-        let leader = self.current().await?;
+        let leader = current(&self.leader).await?;
         let listed = snapshots::list_standalone(&leader, &caller, &request.snapshot).await;
         Ok(Response::new(listed))
     }
@@ -418,7 +411,7 @@ impl ApplicationService for ApplicationApi {
     ) -> Answer<v1::ListApplicationsResponse> {
         let (caller, request) = open(request)?;
         let listed = read::list(
-            &*self.current().await?,
+            &*current(&self.leader).await?,
             &caller,
             request.with_target_versions,
         );
@@ -427,7 +420,7 @@ impl ApplicationService for ApplicationApi {
 
     async fn get_code(&self, request: Request<v1::GetCodeRequest>) -> Answer<v1::GetCodeResponse> {
         let (caller, request) = open(request)?;
-        let leader = self.current().await?;
+        let leader = current(&self.leader).await?;
         let record = find(&leader, &caller, &request.name)?;
         let code = read::code(&leader, &record, request.version, &caller).await;
         code.map(Response::new)
@@ -438,7 +431,7 @@ impl ApplicationService for ApplicationApi {
         request: Request<v1::GetApplicationRequest>,
     ) -> Answer<v1::GetApplicationResponse> {
         let (caller, request) = open(request)?;
-        let leader = self.current().await?;
+        let leader = current(&self.leader).await?;
         let record = find(&leader, &caller, &request.name)?;
         let mut details = read::details(&leader, &record, &caller);
         if request.with_replication_slots {
@@ -454,7 +447,7 @@ impl ApplicationService for ApplicationApi {
         request: Request<v1::GetHistoryRequest>,
     ) -> Answer<v1::GetHistoryResponse> {
         let (caller, request) = open(request)?;
-        let leader = self.current().await?;
+        let leader = current(&self.leader).await?;
         let record = find(&leader, &caller, &request.name)?;
         Ok(Response::new(read::history(&leader, &record, &caller)))
     }
@@ -475,7 +468,7 @@ impl ApplicationService for ApplicationApi {
         &self,
         request: Request<v1::ListSnapshotsRequest>,
     ) -> Answer<v1::ListSnapshotsResponse> {
-        let leader = self.current().await?;
+        let leader = current(&self.leader).await?;
         let mut snapshots = find(&leader, &Principal::of(&request)?, &request.get_ref().name)?
             .snapshots
             .clone();

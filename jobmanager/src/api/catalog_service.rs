@@ -12,6 +12,7 @@ use weir_proto::v1::catalog_service_server::CatalogService;
 use weir_proto::v1::meta_command::Command;
 
 use crate::api::errors::propose_status;
+use crate::api::job_service::current;
 use crate::job::planning::is_shown;
 use crate::leadership::Layers;
 use crate::leadership::leader::Leader;
@@ -19,22 +20,7 @@ use crate::raft::meta::catalog::{self, UpdateError};
 
 /// Answers on the leader. Followers relay their calls.
 pub struct Catalogs {
-    leader: Leader,
-}
-
-impl Catalogs {
-    /// Serves whenever `leader` says that this job manager leads.
-    pub fn new(leader: Leader) -> Self {
-        Self { leader }
-    }
-
-    /// The leadership, once it is confirmed that no newer leader has changed the catalog.
-    async fn current(&self) -> Result<Arc<Layers>, Status> {
-        let leader = self.leader.get()?;
-        let confirmed = leader.term.raft.read_barrier().await;
-        confirmed.map_err(|error| propose_status(&error))?;
-        Ok(leader)
-    }
+    pub leader: Leader,
 }
 
 #[tonic::async_trait]
@@ -44,7 +30,7 @@ impl CatalogService for Catalogs {
         request: Request<v1::GetCatalogRequest>,
     ) -> Result<Response<v1::GetCatalogResponse>, Status> {
         let caller = Principal::of(&request)?;
-        let leader = self.current().await?;
+        let leader = current(&self.leader).await?;
         let record = Arc::clone(&leader.term.view().catalog);
         let redacted = !caller.has_role(Role::Operator) || caller.is_limited();
         let mut entries: Vec<v1::CatalogEntry> =
@@ -75,7 +61,7 @@ impl CatalogService for Catalogs {
         &self,
         request: Request<v1::UpdateCatalogRequest>,
     ) -> Result<Response<v1::UpdateCatalogResponse>, Status> {
-        let leader = self.current().await?;
+        let leader = current(&self.leader).await?;
         let (caller, request) = (Principal::of(&request)?, request.into_inner());
         let mut names = request.changes.iter().map(|change| &change.name);
         if let Some(name) = names.find(|name| !is_shown(&leader.jobs, &caller.profiles, name)) {

@@ -9,7 +9,7 @@ use tonic::Status;
 use weir_proto::v1;
 
 use super::handle::RaftHandle;
-use super::membership::{Description, Entry, entry};
+use super::membership::{Entry, entry};
 use super::network::Links;
 use crate::raft::meta::version::MAX_CLUSTER_VERSION;
 
@@ -73,11 +73,11 @@ async fn decide(raft: &RaftHandle, links: &Links, is_new: impl Future<Output = (
     let mut is_new = pin!(is_new.fuse());
     let mut said: Option<Instant> = None;
     loop {
-        let asked = others.iter().map(|address| describe(links, address));
+        let asked = others.iter().map(|address| is_blank(links, address));
         let (mut heard, mut reasons) = (Vec::new(), Vec::new());
         for answer in join_all(asked).await {
             match answer {
-                Ok(description) => heard.push(description),
+                Ok(is_blank) => heard.push(is_blank),
                 Err(reason) => reasons.push(reason),
             }
         }
@@ -107,15 +107,13 @@ async fn decide(raft: &RaftHandle, links: &Links, is_new: impl Future<Output = (
     }
 }
 
-async fn describe(links: &Links, address: &str) -> Result<Description, String> {
+async fn is_blank(links: &Links, address: &str) -> Result<bool, String> {
     let mut client = links.client(address).map_err(|error| error.to_string())?;
     let request = v1::DescribeMemberRequest {
         cluster_id: links.cluster_id.clone(),
     };
     match tokio::time::timeout(ASK_TIMEOUT, client.describe(request)).await {
-        Ok(Ok(answer)) => Ok(Description {
-            blank: answer.get_ref().blank,
-        }),
+        Ok(Ok(answer)) => Ok(answer.get_ref().blank),
         Ok(Err(status)) => Err(format!("{address}: {}", status.message())),
         Err(_) => Err(format!("{address}: timed out")),
     }

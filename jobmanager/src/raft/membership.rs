@@ -234,13 +234,6 @@ fn voters(members: &Members) -> BTreeSet<u64> {
     voting.map(|member| member.id).collect()
 }
 
-/// What a member without data hears from a peer.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Description {
-    /// Nothing was ever decided there.
-    pub blank: bool,
-}
-
 /// How a member without data comes in.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Entry {
@@ -253,11 +246,12 @@ pub enum Entry {
 }
 
 /// Whether the cluster exists already. `first` is the number of its first members, `patient`: those that have not answered may still come.
-pub fn entry(id: u64, first: usize, heard: &[Description], patient: bool) -> Entry {
-    if id > first as u64 || heard.iter().any(|peer| !peer.blank) {
+/// `are_blank` tells for each peer that has answered whether nothing was ever decided there.
+pub fn entry(id: u64, first: usize, are_blank: &[bool], patient: bool) -> Entry {
+    if id > first as u64 || are_blank.contains(&false) {
         return Entry::Join;
     }
-    let there = heard.len() + 1;
+    let there = are_blank.len() + 1;
     if there >= first || (!patient && there > first / 2) {
         return Entry::Found;
     }
@@ -421,7 +415,7 @@ mod tests {
 
     #[test]
     fn a_member_without_data_founds_a_cluster_only_if_nobody_has_one() {
-        let [blank, data] = [true, false].map(|blank| Description { blank });
+        let (blank, data) = (true, false);
         for (id, heard, patient, expected) in [
             (1, &[][..], true, Entry::Wait),
             (1, &[], false, Entry::Wait),
