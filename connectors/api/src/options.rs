@@ -93,13 +93,7 @@ impl<'a> OptionReader<'a> {
     /// `true` or `false` in any case.
     pub fn boolean(&self, key: &str) -> Result<Option<bool>> {
         self.parsed(key, "true or false", |value| {
-            if value.eq_ignore_ascii_case("true") {
-                Some(true)
-            } else if value.eq_ignore_ascii_case("false") {
-                Some(false)
-            } else {
-                None
-            }
+            value.to_ascii_lowercase().parse().ok()
         })
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use tokio::runtime::Handle;
-use tokio::task::JoinHandle;
+use tokio_util::task::AbortOnDropHandle;
 use weir_common::clock::Clock;
 use weir_dataflow::{Batch, Committer, Deferred, Result, SinkWriter, SlotWaker};
 
@@ -40,7 +40,7 @@ pub(crate) struct Throttle {
     clock: Clock,
     waker: SlotWaker,
     runtime: Handle,
-    alarm: Option<JoinHandle<()>>,
+    alarm: Option<AbortOnDropHandle<()>>,
 }
 
 impl Throttle {
@@ -72,10 +72,11 @@ impl Throttle {
         }
         let delay = std::time::Duration::from_micros(micros as u64);
         let waker = self.waker.clone();
-        self.alarm = Some(self.runtime.spawn(async move {
+        let alarm = self.runtime.spawn(async move {
             tokio::time::sleep(delay).await;
             waker.wake();
-        }));
+        });
+        self.alarm = Some(AbortOnDropHandle::new(alarm));
     }
 }
 
@@ -122,13 +123,5 @@ impl SinkWriter for Throttle {
 
     fn close(&mut self) {
         self.inner.close();
-    }
-}
-
-impl Drop for Throttle {
-    fn drop(&mut self) {
-        if let Some(alarm) = &self.alarm {
-            alarm.abort();
-        }
     }
 }

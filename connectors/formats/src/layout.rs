@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions};
+use arrow::array::ArrayRef;
 use arrow::datatypes::{Field, FieldRef, Schema, SchemaRef};
 use weir_connectors_api::columns::partition_place;
+use weir_dataflow::schema::rows_of;
 use weir_dataflow::types::METADATA_KEY;
 use weir_dataflow::{Batch, Result};
 
@@ -89,9 +90,7 @@ impl Layout {
             Origin::Metadata(key) => metadata(key, field),
         });
         let columns = columns.collect::<Result<Vec<_>>>()?;
-        let options = RecordBatchOptions::new().with_row_count(Some(rows));
-        let schema = Arc::clone(&self.schema);
-        let data = RecordBatch::try_new_with_options(schema, columns, &options)?;
+        let data = rows_of(&self.schema, columns, rows)?;
         match decoded.kinds {
             Some(kinds) => Batch::with_kinds(data, kinds),
             None => Ok(Batch::inserts(data)),

@@ -3,13 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use arrow::array::{RecordBatch, RecordBatchOptions, UInt32Array};
+use arrow::array::{RecordBatch, UInt32Array};
 use arrow::compute::{concat_batches, take_record_batch};
 use arrow::datatypes::SchemaRef;
 use lru::LruCache;
 use parking_lot::Mutex;
 use weir_common::clock::Clock;
 use weir_dataflow::key::KeyEncoder;
+use weir_dataflow::schema::rows_of;
 use weir_dataflow::{LookupFuture, LookupRows, LookupTable, Result};
 
 use super::{LookupContext, PartialCache};
@@ -128,9 +129,7 @@ impl Answers {
         }
         drop(known);
         let rows: Vec<&[u8]> = rows.iter().map(AsRef::as_ref).collect();
-        let options = RecordBatchOptions::new().with_row_count(Some(rows.len()));
-        let columns = self.rows.decode(&rows)?;
-        let rows = RecordBatch::try_new_with_options(Arc::clone(&self.schema), columns, &options)?;
+        let rows = rows_of(&self.schema, self.rows.decode(&rows)?, rows.len())?;
         Ok((LookupRows { keys: found, rows }, missing))
     }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use arrow::array::{
     Array, ArrayRef, BinaryBuilder, BooleanArray, Decimal128Array, Float64Array, Int64Array,
-    RecordBatch, RecordBatchOptions, StringBuilder, TimestampMillisecondArray, make_array,
+    RecordBatch, StringBuilder, TimestampMillisecondArray, make_array,
 };
 use arrow::buffer::NullBuffer;
 use arrow::compute::cast;
@@ -12,6 +12,7 @@ use arrow::datatypes::{DataType, FieldRef, SchemaRef};
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
 use weir_connectors_formats::column::Column;
+use weir_dataflow::schema::rows_of;
 use weir_dataflow::{Error, Result};
 
 use super::options::{ColumnRule, Length, Rule};
@@ -50,12 +51,7 @@ impl Generator {
             .enumerate()
             .map(|(index, (rule, field))| self.values(index, rule, field, numbers.clone(), now_ms))
             .collect::<Result<Vec<_>>>()?;
-        let options = RecordBatchOptions::new().with_row_count(Some(rows));
-        Ok(RecordBatch::try_new_with_options(
-            Arc::clone(&self.schema),
-            columns,
-            &options,
-        )?)
+        rows_of(&self.schema, columns, rows)
     }
 
     /// The values of some rows in a column. `index` tells it from others with the same rule.

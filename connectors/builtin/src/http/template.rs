@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions};
+use arrow::array::{ArrayRef, RecordBatch};
 use arrow::datatypes::{DataType, Field, Schema};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use reqwest::{Client, Method, RequestBuilder};
 use url::Url;
 use weir_connectors_formats::cells::Column;
 use weir_connectors_formats::json::{JsonEncoder, JsonOptions};
+use weir_dataflow::schema::rows_of;
 use weir_dataflow::{Error, Result};
 
 use super::options::HttpOptions;
@@ -116,8 +117,7 @@ impl Template {
             columns.push(Arc::clone(column));
         }
         let schema = Arc::new(Schema::new(fields));
-        let one = RecordBatchOptions::new().with_row_count(Some(1));
-        let row = RecordBatch::try_new_with_options(Arc::clone(&schema), columns, &one)?;
+        let row = rows_of(&schema, columns, 1)?;
         let mut encoder = JsonEncoder::new(schema, self.json.clone())?;
         Ok(encoder.encode_rows(&row)?.pop().unwrap_or_default())
     }

@@ -3,11 +3,12 @@
 use std::sync::Arc;
 
 use arrow::array::{
-    ArrayRef, BooleanBufferBuilder, Int32Array, Int64Array, RecordBatch, RecordBatchOptions,
-    StringArray, StructArray, TimestampMillisecondArray,
+    ArrayRef, BooleanBufferBuilder, Int32Array, Int64Array, RecordBatch, StringArray, StructArray,
+    TimestampMillisecondArray,
 };
 use arrow::buffer::{Buffer, NullBuffer, OffsetBuffer, ScalarBuffer};
 use arrow::datatypes::{DataType, Field as ArrowField, Fields, Schema, SchemaRef, TimeUnit};
+use weir_dataflow::schema::rows_of;
 use weir_dataflow::{Error, Result};
 
 use super::draw::Field;
@@ -179,11 +180,7 @@ impl Generator {
                 }
             })
             .collect::<Result<Vec<_>>>()?;
-        let options = RecordBatchOptions::new().with_row_count(Some(rows));
-        let schema = Arc::clone(&self.plan.schema);
-        Ok(RecordBatch::try_new_with_options(
-            schema, columns, &options,
-        )?)
+        rows_of(&self.plan.schema, columns, rows)
     }
 
     fn event_types(&self, first: u64, rows: usize) -> ArrayRef {

@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
-use arrow::array::{RecordBatch, RecordBatchOptions};
+use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
 use weir_common::config::S3Config;
 use weir_common::private_files;
 use weir_connectors_api::SourceContext;
 use weir_connectors_support::part_source::{PartSource, Parts};
+use weir_dataflow::schema::rows_of;
 use weir_dataflow::types::LogicalType;
 use weir_dataflow::{Error, Result};
 use weir_state::reader::{OperatorContents, TableContents};
@@ -66,10 +67,7 @@ impl Work {
     /// The declared columns.
     fn wanted(&self, rows: &RecordBatch, columns: &[usize]) -> Result<RecordBatch> {
         let wanted = columns.iter().map(|at| Arc::clone(rows.column(*at)));
-        let options = RecordBatchOptions::new().with_row_count(Some(rows.num_rows()));
-        let schema = Arc::clone(&self.schema);
-        let rows = RecordBatch::try_new_with_options(schema, wanted.collect(), &options)?;
-        Ok(rows)
+        rows_of(&self.schema, wanted.collect(), rows.num_rows())
     }
 
     /// Where the declared columns are in the state's rows.

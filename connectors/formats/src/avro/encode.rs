@@ -81,7 +81,7 @@ fn declared_field(field: &FieldRef, types: &Types, id: Id) -> FieldRef {
     Arc::new(Field::new(field.name(), of, field.is_nullable()))
 }
 
-fn scalar_type(scalar: Scalar, logical: Option<Logical>) -> DataType {
+pub(super) fn scalar_type(scalar: Scalar, logical: Option<Logical>) -> DataType {
     match (logical, scalar) {
         (Some(Logical::Date), _) => DataType::Date32,
         (Some(Logical::Time(unit @ TimeUnit::Millisecond)), _) => DataType::Time32(unit),

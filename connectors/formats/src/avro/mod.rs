@@ -5,7 +5,7 @@
 pub(super) mod binary;
 mod decode;
 mod encode;
-mod names;
+pub(super) mod names;
 mod prune;
 mod resolve;
 mod schema;

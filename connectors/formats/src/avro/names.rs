@@ -17,7 +17,7 @@ const MAX_DEPTH: usize = 32;
 pub(crate) fn spelled_out(schema: &str) -> serde_json::Result<Option<String>> {
     let mut schema: Value = serde_json::from_str(schema)?;
     let mut types = Types::default();
-    types.define(&mut schema, "");
+    collect(&mut schema, "", &mut types.by_name);
     types.replace(&mut schema, "");
     Ok((types.mentions > 0).then(|| schema.to_string()))
 }
@@ -25,99 +25,99 @@ pub(crate) fn spelled_out(schema: &str) -> serde_json::Result<Option<String>> {
 #[derive(Default)]
 struct Types {
     /// Definitions by their full names, which they also have inside.
-    by_name: HashMap<String, Value>,
+    by_name: Definitions,
     /// Names of the definitions around the place that is looked at.
     open: Vec<String>,
     mentions: usize,
 }
 
 impl Types {
-    /// Learns all definitions. `space`: the namespace around them.
-    fn define(&mut self, schema: &mut Value, space: &str) {
-        match schema {
-            Value::Array(branches) => {
-                for branch in branches {
-                    self.define(branch, space);
-                }
-            }
-            Value::Object(of) => {
-                let Some(name) = name_of(of).map(str::to_owned) else {
-                    return inner(of).for_each(|part| self.define(part, space));
-                };
-                let own = of.remove("namespace");
-                let own = own.as_ref().and_then(Value::as_str);
-                let name = full_name(&name, own.unwrap_or(space));
-                of.insert("name".to_owned(), Value::from(name.as_str()));
-                inner(of).for_each(|part| self.define(part, namespace(&name)));
-                self.by_name.insert(name, Value::Object(of.clone()));
-            }
-            _ => {}
-        }
-    }
-
     /// Puts definitions in the place of names.
     fn replace(&mut self, schema: &mut Value, space: &str) {
-        match schema {
-            Value::String(name) => {
-                let name = full_name(name, space);
-                if self.mentions == MAX_MENTIONS || self.open.contains(&name) {
-                    return;
-                }
-                if let Some(definition) = self.by_name.get(&name) {
-                    *schema = definition.clone();
-                    self.mentions += 1;
-                    self.replace(schema, space);
-                }
+        if let Some(name) = schema.as_str().map(|name| full_name(name, space)) {
+            if self.mentions < MAX_MENTIONS
+                && !self.open.contains(&name)
+                && let Some(definition) = self.by_name.get(&name)
+            {
+                *schema = definition.clone();
+                self.mentions += 1;
+                self.replace(schema, space);
             }
-            Value::Array(branches) => {
-                for branch in branches {
-                    self.replace(branch, space);
-                }
+            return;
+        }
+        let Some(name) = schema.as_object().and_then(defined_name).map(str::to_owned) else {
+            return parts(schema)
+                .into_iter()
+                .for_each(|part| self.replace(part, space));
+        };
+        if self.open.len() < MAX_DEPTH {
+            self.open.push(name.clone());
+            for part in parts(schema) {
+                self.replace(part, namespace(&name));
             }
-            Value::Object(of) => {
-                let Some(name) = name_of(of).map(str::to_owned) else {
-                    return inner(of).for_each(|part| self.replace(part, space));
-                };
-                if self.open.len() < MAX_DEPTH {
-                    self.open.push(name.clone());
-                    inner(of).for_each(|part| self.replace(part, namespace(&name)));
-                    self.open.pop();
-                }
-            }
-            _ => {}
+            self.open.pop();
         }
     }
 }
 
-/// The name, if the schema defines a type that has one.
-fn name_of(schema: &Map<String, Value>) -> Option<&str> {
-    let kind = schema.get("type")?.as_str()?;
-    let is_named = matches!(kind, "record" | "enum" | "fixed");
+/// Named types by full name.
+pub(crate) type Definitions = HashMap<String, Value>;
+
+/// Adds the named types of a schema, and gives them full names so that they can be moved.
+pub(crate) fn collect(schema: &mut Value, namespace: &str, definitions: &mut Definitions) {
+    let name = schema.as_object_mut().and_then(|object| {
+        let own = object.get("namespace").and_then(Value::as_str);
+        let name = full_name(defined_name(object)?, own.unwrap_or(namespace));
+        object.insert("name".to_owned(), name.as_str().into());
+        if name.contains('.') {
+            object.remove("namespace");
+        }
+        Some(name)
+    });
+    let inner = name.as_deref().map_or(namespace, self::namespace);
+    for part in parts(schema) {
+        collect(part, inner, definitions);
+    }
+    if let Some(name) = name {
+        definitions.insert(name, schema.clone());
+    }
+}
+
+pub(crate) fn defined_name(schema: &Map<String, Value>) -> Option<&str> {
+    let is_named = matches!(
+        schema.get("type")?.as_str()?,
+        "record" | "error" | "enum" | "fixed"
+    );
     schema.get("name").filter(|_| is_named)?.as_str()
 }
 
-/// The schemas that one is made of.
-fn inner(schema: &mut Map<String, Value>) -> impl Iterator<Item = &mut Value> {
-    schema
-        .iter_mut()
-        .flat_map(|(key, value)| match key.as_str() {
-            "items" | "values" => vec![value],
-            "fields" => {
-                let fields = value.as_array_mut().into_iter().flatten();
-                fields.filter_map(|field| field.get_mut("type")).collect()
-            }
-            _ => Vec::new(),
-        })
+/// The schemas directly inside a schema.
+pub(crate) fn parts(schema: &mut Value) -> Vec<&mut Value> {
+    let key = match schema["type"].as_str() {
+        _ if schema.is_array() => return schema.as_array_mut().into_iter().flatten().collect(),
+        Some("array") => "items",
+        Some("map") => "values",
+        Some("record" | "error") => {
+            let fields = schema.get_mut("fields").and_then(Value::as_array_mut);
+            return fields
+                .into_iter()
+                .flatten()
+                .filter_map(|field| field.get_mut("type"))
+                .collect();
+        }
+        _ => return Vec::new(),
+    };
+    schema.get_mut(key).into_iter().collect()
 }
 
-pub(super) fn full_name(name: &str, space: &str) -> String {
+pub(crate) fn full_name(name: &str, space: &str) -> String {
     match name.contains('.') || space.is_empty() {
         true => name.to_owned(),
         false => format!("{space}.{name}"),
     }
 }
 
-pub(super) fn namespace(name: &str) -> &str {
+pub(crate) fn namespace(name: &str) -> &str {
     name.rsplit_once('.').map_or("", |(space, _)| space)
 }
 

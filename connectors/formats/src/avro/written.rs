@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use arrow::datatypes::{DataType, Field, Fields, TimeUnit, UnionMode};
+use arrow::datatypes::{DataType, Field, Fields, UnionMode};
 use weir_dataflow::{Error, Result};
 
+use super::encode::scalar_type;
 use super::types::{Id, Logical, Scalar, Type, Types};
 
 const MAX_DEPTH: usize = 32;
@@ -44,8 +45,14 @@ impl Expansion<'_> {
         self.ancestors.push(id);
         let types = self.types;
         let expanded = match &types[id] {
-            Type::Scalar(_, Some(logical)) => logical_type(*logical),
-            Type::Scalar(scalar, None) => scalar_type(*scalar),
+            Type::Scalar(Scalar::Fixed(_), None) => DataType::Binary,
+            Type::Scalar(_, Some(Logical::Timestamp(unit))) => {
+                DataType::Timestamp(*unit, Some("UTC".into()))
+            }
+            Type::Scalar(_, Some(Logical::Decimal(precision, scale))) => {
+                DataType::Decimal256(*precision, *scale)
+            }
+            Type::Scalar(scalar, logical) => scalar_type(*scalar, *logical),
             Type::Enum { .. } => DataType::Utf8,
             Type::Array(items) => DataType::new_list(self.expand(*items), true),
             Type::Map(values) => {
@@ -70,29 +77,5 @@ impl Expansion<'_> {
         };
         self.ancestors.pop();
         expanded
-    }
-}
-
-fn scalar_type(scalar: Scalar) -> DataType {
-    match scalar {
-        Scalar::Null => DataType::Null,
-        Scalar::Boolean => DataType::Boolean,
-        Scalar::Int => DataType::Int32,
-        Scalar::Long => DataType::Int64,
-        Scalar::Float => DataType::Float32,
-        Scalar::Double => DataType::Float64,
-        Scalar::Bytes | Scalar::Fixed(_) => DataType::Binary,
-        Scalar::String => DataType::Utf8,
-    }
-}
-
-fn logical_type(logical: Logical) -> DataType {
-    match logical {
-        Logical::Date => DataType::Date32,
-        Logical::Time(TimeUnit::Millisecond) => DataType::Time32(TimeUnit::Millisecond),
-        Logical::Time(unit) => DataType::Time64(unit),
-        Logical::Timestamp(unit) => DataType::Timestamp(unit, Some("UTC".into())),
-        Logical::LocalTimestamp(unit) => DataType::Timestamp(unit, None),
-        Logical::Decimal(precision, scale) => DataType::Decimal256(precision, scale),
     }
 }

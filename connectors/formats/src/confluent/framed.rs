@@ -6,13 +6,15 @@ use std::sync::Arc;
 
 use arrow::datatypes::SchemaRef;
 use weir_connectors_api::OptionReader;
-use weir_dataflow::{Batch, Error, Result};
+use weir_dataflow::{Error, Result};
 
 use super::ConfluentClient;
 use crate::json::{self, JsonEncoder, JsonOptions};
 use crate::protobuf::{self, Conversion, ProtobufOptions, registered};
-use crate::schema_registry::{Fetched, Language, Registry, SchemaId, SchemaText, Service, Wire};
-use crate::{Decoder, EncodedRecords, Encoder};
+use crate::schema_registry::{
+    Fetched, Language, Registry, RegistryEncoder, SchemaId, SchemaText, Service, Wire, Writer,
+};
+use crate::{Decoder, Encoder};
 use decode::FramedDecoder;
 
 #[derive(Debug, Clone)]
@@ -115,11 +117,11 @@ impl FramedOptions {
             self.writer(schema, 0, &own)?;
         }
         self.registry.propose(Vec::from_iter(text));
-        Ok(Box::new(FramedEncoder {
-            options: self.clone(),
-            schema: Arc::clone(schema),
-            writer: None,
-        }))
+        let (options, schema) = (self.clone(), Arc::clone(schema));
+        Ok(Box::new(RegistryEncoder::deferred(move || {
+            let id = options.registry.registered()?.id;
+            options.writer(&schema, id, &options.registry.cached(id)?)
+        })))
     }
 
     fn writer(&self, schema: &SchemaRef, id: SchemaId, registered: &Fetched) -> Result<Writer> {
@@ -146,11 +148,7 @@ impl FramedOptions {
             }
             (_, other) => return Err(Error::Config(other.misfit(&id.to_string()))),
         };
-        Ok(Writer {
-            header,
-            rows,
-            encoded: EncodedRecords::default(),
-        })
+        Ok(Writer::new(header, rows))
     }
 }
 
@@ -160,42 +158,5 @@ impl Body {
             Self::Json(_) => Language::Json,
             Self::Protobuf { .. } => Language::Protobuf,
         }
-    }
-}
-
-struct FramedEncoder {
-    options: FramedOptions,
-    schema: SchemaRef,
-    /// Created once the schema is registered.
-    writer: Option<Writer>,
-}
-
-struct Writer {
-    header: Vec<u8>,
-    rows: Box<dyn Encoder>,
-    encoded: EncodedRecords,
-}
-
-impl Encoder for FramedEncoder {
-    fn encode(&mut self, batch: &Batch, out: &mut EncodedRecords) -> Result<()> {
-        let writer = match &mut self.writer {
-            Some(writer) => writer,
-            absent => {
-                let registry = &self.options.registry;
-                let id = registry.registered()?.id;
-                absent.insert(
-                    self.options
-                        .writer(&self.schema, id, &registry.cached(id)?)?,
-                )
-            }
-        };
-        writer.encoded.clear();
-        writer.rows.encode(batch, &mut writer.encoded)?;
-        for row in writer.encoded.iter() {
-            out.bytes.extend_from_slice(&writer.header);
-            out.bytes.extend_from_slice(row);
-            out.ends.push(out.bytes.len());
-        }
-        Ok(())
     }
 }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use arrow::array::{AsArray, RecordBatch};
 use arrow::datatypes::{DataType, Field, SchemaRef, TimeUnit};
+use weir_dataflow::schema::rows_of;
 use weir_dataflow::variant::{self, ParseRules};
 use weir_dataflow::{Error, Result};
 
@@ -99,7 +100,7 @@ impl JsonDecoder {
             let nulled = self.reader.nulled.fields.len();
             let read = match first {
                 b'n' => parser.literal("null"),
-                b'[' => self.read_rows(&mut parser),
+                b'[' => parser.items(b'[', |parser| self.read_root(parser)),
                 _ => self.read_root(&mut parser),
             };
             if let Err(fault) = read {
@@ -107,19 +108,6 @@ impl JsonDecoder {
                 self.reader.nulled.fields.truncate(nulled);
                 return Err((describe(&fault), fault.extent));
             }
-        }
-        Ok(())
-    }
-
-    fn read_rows(&mut self, parser: &mut Parser<'_>) -> Parsed<()> {
-        parser.expect(b'[', "expected '['")?;
-        let mut first = true;
-        while !parser.take(b']') {
-            if !first {
-                parser.expect(b',', "expected ',' or ']'")?;
-            }
-            first = false;
-            self.read_root(parser)?;
         }
         Ok(())
     }
@@ -137,11 +125,7 @@ impl JsonDecoder {
         let rows = self.root.len();
         let root = self.root.finish()?;
         let columns = root.as_struct().columns().to_vec();
-        let options = arrow::array::RecordBatchOptions::new().with_row_count(Some(rows));
-        let schema = Arc::clone(&self.schema);
-        Ok(RecordBatch::try_new_with_options(
-            schema, columns, &options,
-        )?)
+        rows_of(&self.schema, columns, rows)
     }
 }
 
@@ -168,10 +152,7 @@ impl Decoder for JsonDecoder {
             }
             origins.add(index, before, self.root.len());
         }
-        let columns = self.finish().map_err(|error| DecodeError {
-            record: 0,
-            reason: error.to_string(),
-        })?;
+        let columns = self.finish().map_err(DecodeError::of_batch)?;
         Ok(Decoded {
             columns,
             kinds: None,
@@ -346,11 +327,11 @@ impl Reader {
                 self.read_row(parser, fields, row, place)?;
             }
             Values::List(offsets, element) if first == b'[' => {
-                self.read_elements(parser, element, place)?;
+                parser.items(b'[', |parser| self.read_value(parser, element, place))?;
                 offsets.push(element.len() as i32);
             }
             Values::Map(offsets, key, value) if first == b'{' => {
-                self.read_entries(parser, key, value, place)?;
+                parser.items(b'{', |parser| self.read_entry(parser, key, value, place))?;
                 offsets.push(key.len() as i32);
             }
             Values::Text(texts) => {
@@ -465,53 +446,26 @@ impl Reader {
         Ok(found)
     }
 
-    fn read_elements(
-        &mut self,
-        parser: &mut Parser<'_>,
-        element: &mut Column,
-        place: Place,
-    ) -> Parsed<()> {
-        parser.expect(b'[', "expected '['")?;
-        let mut first = true;
-        while !parser.take(b']') {
-            if !first {
-                parser.expect(b',', "expected ',' or ']'")?;
-            }
-            first = false;
-            self.read_value(parser, element, place)?;
-        }
-        Ok(())
-    }
-
-    fn read_entries(
+    fn read_entry(
         &mut self,
         parser: &mut Parser<'_>,
         key: &mut Column,
         value: &mut Column,
         place: Place,
     ) -> Parsed<()> {
-        parser.expect(b'{', "expected '{'")?;
-        let mut first = true;
-        while !parser.take(b'}') {
-            if !first {
-                parser.expect(b',', "expected ',' or '}'")?;
+        parser.open_key()?;
+        let position = parser.position();
+        let name = match parser.string(&mut self.scratch)? {
+            Token::Borrowed(name) => name,
+            Token::Unescaped => {
+                parser.check_unescaped(position, Extent::Record)?;
+                self.scratch.as_str()
             }
-            first = false;
-            parser.open_key()?;
-            let position = parser.position();
-            let name = match parser.string(&mut self.scratch)? {
-                Token::Borrowed(name) => name,
-                Token::Unescaped => {
-                    parser.check_unescaped(position, Extent::Record)?;
-                    self.scratch.as_str()
-                }
-            };
-            scalar::append(key, Scalar::Text(name), self.rules)
-                .map_err(|_| mismatch(key, position, b'"'))?;
-            parser.expect(b':', "expected ':'")?;
-            self.read_value(parser, value, place)?;
-        }
-        Ok(())
+        };
+        scalar::append(key, Scalar::Text(name), self.rules)
+            .map_err(|_| mismatch(key, position, b'"'))?;
+        parser.expect(b':', "expected ':'")?;
+        self.read_value(parser, value, place)
     }
 }
 

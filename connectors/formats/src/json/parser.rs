@@ -188,6 +188,29 @@ impl<'a> Parser<'a> {
         }
     }
 
+    /// Reads an array, or an object if `open` is `{`, and calls `item` at the start of each item.
+    #[inline]
+    pub(super) fn items(
+        &mut self,
+        open: u8,
+        mut item: impl FnMut(&mut Self) -> Parsed<()>,
+    ) -> Parsed<()> {
+        let (close, at_start, after_item) = match open {
+            b'{' => (b'}', "expected '{'", "expected ',' or '}'"),
+            _ => (b']', "expected '['", "expected ',' or ']'"),
+        };
+        self.expect(open, at_start)?;
+        let mut is_first = true;
+        while !self.take(close) {
+            if !is_first {
+                self.expect(b',', after_item)?;
+            }
+            is_first = false;
+            item(self)?;
+        }
+        Ok(())
+    }
+
     /// Takes the byte if it is next.
     #[inline]
     pub(super) fn take(&mut self, byte: u8) -> bool {

@@ -71,7 +71,7 @@ impl<'a> JsonRows<'a> {
     fn record(&mut self, parser: &mut Parser<'a>) -> Parsed<()> {
         match parser.peek() {
             b'n' => parser.literal("null"),
-            b'[' => items(parser, *b"[]", |parser| self.row(parser)),
+            b'[' => parser.items(b'[', |parser| self.row(parser)),
             _ => self.row(parser),
         }
     }
@@ -83,23 +83,6 @@ impl<'a> JsonRows<'a> {
         self.rows.push(value(parser, 0)?);
         Ok(())
     }
-}
-
-fn items<'a>(
-    parser: &mut Parser<'a>,
-    [open, close]: [u8; 2],
-    mut item: impl FnMut(&mut Parser<'a>) -> Parsed<()>,
-) -> Parsed<()> {
-    parser.expect(open, "expected a bracket")?;
-    let mut is_first = true;
-    while !parser.take(close) {
-        if !is_first {
-            parser.expect(b',', "expected ','")?;
-        }
-        is_first = false;
-        item(parser)?;
-    }
-    Ok(())
 }
 
 fn string<'a>(parser: &mut Parser<'a>) -> Parsed<Cow<'a, str>> {
@@ -119,7 +102,7 @@ fn value<'a>(parser: &mut Parser<'a>, depth: usize) -> Parsed<Json<'a>> {
         b'[' | b'{' if depth >= MAX_DEPTH => parser.skip(&mut String::new()).map(|()| Json::Deep),
         b'[' => {
             let mut elements = Vec::new();
-            items(parser, *b"[]", |parser| {
+            parser.items(b'[', |parser| {
                 elements.push(value(parser, depth + 1)?);
                 Ok(())
             })?;
@@ -127,7 +110,7 @@ fn value<'a>(parser: &mut Parser<'a>, depth: usize) -> Parsed<Json<'a>> {
         }
         b'{' => {
             let mut fields = Vec::new();
-            items(parser, *b"{}", |parser| {
+            parser.items(b'{', |parser| {
                 parser.open_key()?;
                 let name = string(parser)?;
                 parser.expect(b':', "expected ':'")?;

@@ -12,17 +12,16 @@ use crate::avro::{AvroEncoder, spelled_out};
 use crate::{EncodedRecords, Encoder};
 
 pub(crate) struct RegistryEncoder {
-    registry: Arc<Registry>,
-    schema: SchemaRef,
+    create: Box<dyn Fn() -> Result<Writer> + Send>,
     /// Created once the schema is registered.
     writer: Option<Writer>,
 }
 
-struct Writer {
+pub(crate) struct Writer {
     header: Vec<u8>,
     /// The encoded union index, or nothing.
     branch: Vec<u8>,
-    rows: AvroEncoder,
+    rows: Box<dyn Encoder>,
     zlib: Option<Compress>,
     encoded: EncodedRecords,
     body: Vec<u8>,
@@ -36,14 +35,22 @@ impl RegistryEncoder {
         candidates: Vec<String>,
     ) -> Result<Self> {
         for candidate in &candidates {
-            Writer::new(schema, candidate, registry.wire(), 0)?;
+            Writer::avro(schema, candidate, registry.wire(), 0)?;
         }
         registry.propose(candidates);
-        Ok(Self {
-            registry: Arc::clone(registry),
-            schema: Arc::clone(schema),
+        let (registry, schema) = (Arc::clone(registry), Arc::clone(schema));
+        Ok(Self::deferred(move || {
+            let registered = registry.registered()?;
+            Writer::avro(&schema, &registered.schema, registry.wire(), registered.id)
+        }))
+    }
+
+    /// `create` is called for the first batch, when the schema has its ID.
+    pub fn deferred(create: impl Fn() -> Result<Writer> + Send + 'static) -> Self {
+        Self {
+            create: Box::new(create),
             writer: None,
-        })
+        }
     }
 }
 
@@ -52,15 +59,24 @@ impl Encoder for RegistryEncoder {
         if let Some(writer) = &mut self.writer {
             return writer.encode(batch, out);
         }
-        let registered = self.registry.registered()?;
-        let wire = self.registry.wire();
-        let writer = Writer::new(&self.schema, &registered.schema, wire, registered.id)?;
+        let writer = (self.create)()?;
         self.writer.insert(writer).encode(batch, out)
     }
 }
 
 impl Writer {
-    fn new(schema: &SchemaRef, avro: &str, wire: Wire, id: super::SchemaId) -> Result<Self> {
+    pub fn new(header: Vec<u8>, rows: Box<dyn Encoder>) -> Self {
+        Self {
+            header,
+            branch: Vec::new(),
+            rows,
+            zlib: None,
+            encoded: EncodedRecords::default(),
+            body: Vec::new(),
+        }
+    }
+
+    fn avro(schema: &SchemaRef, avro: &str, wire: Wire, id: super::SchemaId) -> Result<Self> {
         let invalid = |reason: &str| {
             Error::Config(format!(
                 "the Avro schema cannot be used to write the table: {reason}"
@@ -83,12 +99,9 @@ impl Writer {
         })?;
         let compresses = wire == Wire::Glue { compresses: true };
         Ok(Self {
-            header: wire.header(id),
             branch,
-            rows,
             zlib: compresses.then(|| Compress::new(Compression::default(), true)),
-            encoded: EncodedRecords::default(),
-            body: Vec::new(),
+            ..Self::new(wire.header(id), Box::new(rows))
         })
     }
 
@@ -96,14 +109,16 @@ impl Writer {
         self.encoded.clear();
         self.rows.encode(batch, &mut self.encoded)?;
         for row in self.encoded.iter() {
-            self.body.clear();
-            self.body.extend_from_slice(&self.branch);
-            self.body.extend_from_slice(row);
             out.bytes.extend_from_slice(&self.header);
-            match &mut self.zlib {
-                Some(zlib) => deflate(zlib, &self.body, &mut out.bytes)
-                    .map_err(|error| Error::io("cannot compress a record", error))?,
-                None => out.bytes.extend_from_slice(&self.body),
+            if let Some(zlib) = &mut self.zlib {
+                self.body.clear();
+                self.body.extend_from_slice(&self.branch);
+                self.body.extend_from_slice(row);
+                deflate(zlib, &self.body, &mut out.bytes)
+                    .map_err(|error| Error::io("cannot compress a record", error))?;
+            } else {
+                out.bytes.extend_from_slice(&self.branch);
+                out.bytes.extend_from_slice(row);
             }
             out.ends.push(out.bytes.len());
         }

@@ -19,7 +19,7 @@ use arrow::datatypes::DataType;
 use super::protobuf::derived::renumbered_field;
 use super::protobuf::registered;
 pub(super) use decode::RegistryDecoder;
-pub(super) use encode::RegistryEncoder;
+pub(super) use encode::{RegistryEncoder, Writer};
 pub(super) use language::{Fetched, Language, SchemaText};
 use lru::LruCache;
 use parking_lot::Mutex;

@@ -3,9 +3,11 @@
 //! A registered schema can use types from the schemas that it references. It can also be a union: Flink registers `["null", record]` for
 //! Debezium events, and topics with several event types use a union of records. The data then starts with the index of the branch.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 
-use serde_json::{Map, Value};
+use serde_json::Value;
+
+use crate::avro::names::{self, Definitions, collect, defined_name, full_name, parts};
 
 /// Limits the nesting that references add.
 const MAX_DEPTH: usize = 128;
@@ -59,29 +61,6 @@ impl WriterSchema {
     }
 }
 
-/// Named types by full name.
-type Definitions = HashMap<String, Value>;
-
-/// Adds the named types of a schema, and gives them full names so that they can be moved.
-fn collect(schema: &mut Value, namespace: &str, definitions: &mut Definitions) {
-    let name = schema.as_object_mut().and_then(|object| {
-        let own = object.get("namespace").and_then(Value::as_str);
-        let name = full_name(defined_name(object)?, own.unwrap_or(namespace));
-        object.insert("name".to_owned(), name.as_str().into());
-        if name.contains('.') {
-            object.remove("namespace");
-        }
-        Some(name)
-    });
-    let inner = name.as_deref().map_or(namespace, namespace_of);
-    for part in parts(schema) {
-        collect(part, inner, definitions);
-    }
-    if let Some(name) = name {
-        definitions.insert(name, schema.clone());
-    }
-}
-
 /// Defines each named type where it is first used, and refers to it by name afterwards.
 struct Inliner<'d> {
     definitions: &'d Definitions,
@@ -109,19 +88,11 @@ impl Inliner<'_> {
             *schema = name.as_str().into();
             return Ok(());
         }
-        let inner = name.as_deref().map_or(namespace, namespace_of);
+        let inner = name.as_deref().map_or(namespace, names::namespace);
         parts(schema)
             .into_iter()
             .try_for_each(|part| self.inline(part, inner, depth + 1))
     }
-}
-
-fn defined_name(schema: &Map<String, Value>) -> Option<&str> {
-    let is_named = matches!(
-        schema.get("type")?.as_str()?,
-        "record" | "error" | "enum" | "fixed"
-    );
-    schema.get("name").filter(|_| is_named)?.as_str()
 }
 
 /// The name in `"Name"` or `{"type": "Name"}`.
@@ -132,36 +103,6 @@ fn used_name(schema: &Value) -> Option<&str> {
         "record" | "error" | "enum" | "fixed" | "array" | "map"
     );
     (!is_complex && !PRIMITIVES.contains(&name)).then_some(name)
-}
-
-/// The schemas directly inside a schema.
-fn parts(schema: &mut Value) -> Vec<&mut Value> {
-    let key = match schema["type"].as_str() {
-        _ if schema.is_array() => return schema.as_array_mut().into_iter().flatten().collect(),
-        Some("array") => "items",
-        Some("map") => "values",
-        Some("record" | "error") => {
-            let fields = schema.get_mut("fields").and_then(Value::as_array_mut);
-            return fields
-                .into_iter()
-                .flatten()
-                .filter_map(|field| field.get_mut("type"))
-                .collect();
-        }
-        _ => return Vec::new(),
-    };
-    schema.get_mut(key).into_iter().collect()
-}
-
-fn full_name(name: &str, namespace: &str) -> String {
-    match name.contains('.') || namespace.is_empty() {
-        true => name.to_owned(),
-        false => format!("{namespace}.{name}"),
-    }
-}
-
-fn namespace_of(name: &str) -> &str {
-    name.rsplit_once('.').map_or("", |(namespace, _)| namespace)
 }
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ use crate::conform::{self, Purpose};
 use crate::json::JsonDecoder;
 use crate::protobuf::{ProtobufOptions, registered};
 use crate::schema_registry::{Fetched, SchemaId, Wire};
-use crate::{DecodeError, Decoded, Decoder};
+use crate::{DecodeError, Decoded, Decoder, renumber};
 
 /// A schema, and for Protobuf the path to a message type in it.
 type Writer = (SchemaId, Vec<u32>);
@@ -128,18 +128,7 @@ impl FramedDecoder {
         };
         let decoded = decoder.decode(&run.bodies);
         self.decoders.put(run.writer.clone(), decoder);
-        let position = |index: usize| {
-            run.records
-                .get(index)
-                .or(run.records.first())
-                .copied()
-                .unwrap_or_default()
-        };
-        let placed = |error: DecodeError| DecodeError {
-            record: position(error.record),
-            ..error
-        };
-        let decoded = decoded.map_err(placed)?;
+        let decoded = renumber(decoded, &run.records)?;
         let complete = if decoded.columns.schema_ref() == &self.schema {
             Ok(decoded.columns.clone())
         } else {
@@ -149,19 +138,10 @@ impl FramedDecoder {
             Ok(complete) => complete,
             Err(misfit) => return self.refuse_run(run, &misfit.to_string(), all),
         };
-        let origins = decoded
-            .record_of_row
-            .unwrap_or_else(|| (0..decoded.columns.num_rows() as u32).collect());
-        all.record_of_row.get_or_insert_default().extend(
-            origins
-                .into_iter()
-                .map(|index| position(index as usize) as u32),
-        );
-        all.skipped.extend(decoded.skipped.into_iter().map(placed));
-        for mut field in decoded.nulled {
-            field.record = position(field.record);
-            all.nulled.push(field);
-        }
+        let origins = all.record_of_row.get_or_insert_default();
+        origins.extend(decoded.record_of_row.into_iter().flatten());
+        all.skipped.extend(decoded.skipped);
+        all.nulled.extend(decoded.nulled);
         parts.push(complete);
         Ok(())
     }
