@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import math
 import os
 import subprocess
 from collections.abc import Mapping, Sequence
@@ -51,6 +52,20 @@ def flags(**values: object) -> list[str]:
     return result
 
 
+def duration_text(seconds: float | None) -> str | None:
+    return None if seconds is None else f"{math.ceil(seconds * 1000)}ms"
+
+
+def run_binary(command: Sequence[str], options: Sequence[str], arguments: Sequence[StrPath | None], **process: Any) -> tuple[bytes, str, Error | None]:
+    """Returns the standard output, the standard error, and the error if the command has failed."""
+    line = [binary_path(), *command, *options, "--json-errors", "--", *(argument for argument in arguments if argument is not None)]
+    done = subprocess.run(line, stdin=subprocess.DEVNULL, capture_output=True, check=False, **process)
+    stderr = done.stderr.decode(errors="replace")
+    if done.returncode == 0:
+        return done.stdout, stderr, None
+    return done.stdout, stderr, failure_of(stderr) or Error(f"`weir {' '.join(command)}` exited with code {done.returncode}")
+
+
 def known_fields(cls: Any, values: Mapping[str, Any]) -> dict[str, Any]:
     """The values that a dataclass has fields for. Later releases may add others."""
     return {it.name: values[it.name] for it in fields(cls) if it.name in values}
@@ -66,13 +81,11 @@ class Target:
 
     def run(self, command: Sequence[str], *arguments: StrPath | None, **options: object) -> list[dict[str, Any]]:
         """Runs a client command and returns the JSON objects that it prints."""
-        line = [os.fspath(binary_path()), *command, *self.options, *flags(jobmanager=self.address, format="json", json_errors=True, **options)]
-        line += ["--", *(os.fspath(argument) for argument in arguments if argument is not None)]
-        done = subprocess.run(line, env=self.environment, stdin=subprocess.DEVNULL, capture_output=True, start_new_session=True, check=False)
-        objects = [json.loads(text) for text in done.stdout.splitlines() if text.startswith(b"{")]
-        if done.returncode == 0:
+        line = [*self.options, *flags(jobmanager=self.address, format="json", **options)]
+        stdout, _, error = run_binary(command, line, arguments, env=self.environment, start_new_session=True)
+        objects = [json.loads(text) for text in stdout.splitlines() if text.startswith(b"{")]
+        if error is None:
             return objects
-        error = failure_of(done.stderr.decode(errors="replace")) or Error(f"`weir {' '.join(command)}` exited with code {done.returncode}")
         if any(printed.get("operation") for printed in objects):
             failed = OperationError(str(error))
             failed.code, failed.retryable = error.code, error.retryable

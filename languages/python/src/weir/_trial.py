@@ -3,17 +3,14 @@
 from __future__ import annotations
 
 import json
-import math
 import os
-import subprocess
 import sys
 import warnings
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Literal
 
-from ._binary import binary_path
-from ._target import Setting, StrPath, failure_of, flags, known_fields
+from ._target import Setting, StrPath, duration_text, flags, known_fields, run_binary
 from .errors import Error, WeirWarning
 
 
@@ -56,22 +53,16 @@ def preview(
     settings: Mapping[str, Setting] | None = None,
 ) -> dict[str, list[dict[str, Any]]]:
     """The first rows of each sink as JSON values, after reading the sources for at most `duration` seconds. Writes nothing."""
-    limit = None if duration is None else f"{math.ceil(duration * 1000)}ms"
-    tables, error = _run(["app", "preview"], [file], rows=rows, duration=limit, property=properties, set=settings)
+    tables, error = _run(["app", "preview"], [file], rows=rows, duration=duration_text(duration), property=properties, set=settings)
     if error is not None:
         raise error
     return {table["table"]: table["rows"] for table in tables}
 
 
 def _run(command: Sequence[str], files: Sequence[StrPath], **options: object) -> tuple[list[dict[str, Any]], Error | None]:
-    line = [os.fspath(binary_path()), *command, *flags(format="json", json_errors=True, **options), "--", *(os.fspath(file) for file in files)]
     environment = {"WEIR_PYTHON__EXECUTABLE": sys.executable, **os.environ}
-    done = subprocess.run(line, env=environment, stdin=subprocess.DEVNULL, capture_output=True, check=False)
-    objects = [json.loads(text) for text in done.stdout.splitlines()]
-    stderr = done.stderr.decode(errors="replace")
+    stdout, stderr, error = run_binary(command, flags(format="json", **options), files, env=environment)
     for notice in stderr.splitlines():
         if notice.startswith("warning: "):
             warnings.warn(notice.removeprefix("warning: "), WeirWarning, stacklevel=3)
-    if done.returncode == 0:
-        return objects, None
-    return objects, failure_of(stderr) or Error(f"`weir {' '.join(command)}` exited with code {done.returncode}")
+    return [json.loads(text) for text in stdout.splitlines()], error

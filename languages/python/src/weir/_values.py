@@ -10,13 +10,13 @@ if TYPE_CHECKING:
 
 
 def to_rows(batch: pa.RecordBatch) -> list[dict[str, Any]]:
+    return [dict(zip(batch.schema.names, row, strict=True)) for row in zip(*map(to_values, batch.columns), strict=True)]
+
+
+def to_values(column: pa.Array | pa.ChunkedArray) -> list[Any]:
     # pyarrow's own `maps_as_pydicts` needs version 20, which cannot be installed next to PyFlink.
-    rows: list[dict[str, Any]] = batch.to_pylist()
-    for field in batch.schema:
-        if any(True for _ in _maps(field.type)):
-            for row in rows:
-                row[field.name] = _with_dicts(row[field.name], field.type)
-    return rows
+    values: list[Any] = column.to_pylist()
+    return [_with_dicts(value, column.type) for value in values] if any(True for _ in _maps(column.type)) else values
 
 
 def has_hashable_keys(schema: pa.Schema) -> bool:

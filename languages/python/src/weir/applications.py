@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import builtins
 import contextlib
-import math
 import os
 import tempfile
 import warnings
@@ -14,7 +13,7 @@ from datetime import date, datetime, timedelta, timezone
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from ._target import Setting, StrPath, known_fields
+from ._target import Setting, StrPath, duration_text, known_fields
 from .errors import ArgumentError, Error, WeirWarning
 from .inspection import Inspectable
 
@@ -170,7 +169,7 @@ def _operation(values: dict[str, Any] | None) -> Operation | None:
 
 
 def _waiting(wait: bool, timeout: float | None) -> dict[str, object]:
-    return {"no_wait": not wait, "timeout": f"{math.ceil(timeout * 1000)}ms" if wait and timeout is not None else None}
+    return {"no_wait": not wait, "timeout": duration_text(timeout if wait else None)}
 
 
 def _time_argument(start: str | date | timedelta | None) -> str | None:

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import math
 from abc import ABC, abstractmethod
 from dataclasses import dataclass
 from typing import Any
 
-from ._target import known_fields
+from ._target import duration_text, known_fields
 
 
 @dataclass(frozen=True)
@@ -39,8 +38,7 @@ class Inspectable(ABC):
 
     def sample(self, operator: str | None = None, *, rows: int | None = None, duration: float | None = None) -> list[Sample]:
         """The next rows that an operator emits, or by default that each sink receives. Waits for at most `duration` seconds."""
-        limit = None if duration is None else f"{math.ceil(duration * 1000)}ms"
-        return [Sample(**known_fields(Sample, values)) for values in self._run("sample", operator=operator, rows=rows, duration=limit)]
+        return [Sample(**known_fields(Sample, values)) for values in self._run("sample", operator=operator, rows=rows, duration=duration_text(duration))]
 
     def stacks(self) -> list[WorkerStacks]:
         """What the JVM and Python workers are doing now."""

@@ -8,6 +8,7 @@ from typing import Any
 
 import pyarrow as pa
 
+from .._values import to_values
 from ..changes import ChangeBatch
 
 Row = tuple[Any, ...]
@@ -21,9 +22,9 @@ def to_rows(data: pa.RecordBatch | pa.Table) -> list[Row]:
 
 def _values(column: pa.Array) -> list[Any]:
     try:
-        return list(column.to_pylist(maps_as_pydicts="lossy"))
-    except (OverflowError, ValueError, TypeError):
-        # Python has no dates beyond the years 1 to 9999, and no dicts with lists as keys.
+        return to_values(column)
+    except (OverflowError, ValueError):
+        # Python has no dates beyond the years 1 to 9999.
         return list(column.to_pylist() if pa.types.is_nested(column.type) else column.cast(pa.string()).to_pylist())
 
 
