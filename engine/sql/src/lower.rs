@@ -307,21 +307,13 @@ impl<'a> Lowering<'a> {
         inputs: Vec<Input>,
     ) -> Node {
         Node {
-            kind,
-            schema: encode::schema(&rel.columns),
-            name: name.to_owned(),
-            meaning,
-            conditions: Vec::new(),
             single: inputs
                 .iter()
                 .any(|input| input.partitioning == Partitioning::Global),
-            own_parallelism: None,
             bounded: inputs.iter().all(|input| self.nodes[input.from].bounded),
             inputs,
-            updating: rel.updating,
             key: properties::own_key(rel),
-            watermark_delay_ms: None,
-            every_change: false,
+            ..self.chained(rel, kind, name, meaning, &[])
         }
     }
 }

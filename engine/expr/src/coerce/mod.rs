@@ -27,6 +27,7 @@ use crate::functions::is_native;
 use outline::Outline;
 use types::{Arithmetic, arithmetic_result, comparison_type, is_exact, is_text, order_type};
 
+pub use node::case;
 pub use outline::field_of;
 pub use types::common_type;
 

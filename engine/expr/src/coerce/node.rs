@@ -308,7 +308,7 @@ impl Coercer {
         }
         let equal = self.binary(value.clone(), Operator::Eq, other, schema)?;
         let null = self.cast_to(Expr::Literal(ScalarValue::Null, None), &target, schema)?;
-        Ok(exactly(case_of(vec![(equal, null)], Some(value)), &target))
+        Ok(exactly(case(vec![(equal, null)], Some(value)), &target))
     }
 
     fn like(&self, function: &str, like: Like, schema: &DFSchema) -> Result<Expr> {
@@ -428,18 +428,15 @@ impl Coercer {
                 None => self.boolean(*when, schema)?,
             };
             let then = self.cast_to(*then, &result, schema)?;
-            branches.push((Box::new(when), Box::new(then)));
+            branches.push((when, then));
         }
-        let else_expr = match case.else_expr {
-            Some(otherwise) => Some(Box::new(self.cast_to(*otherwise, &result, schema)?)),
-            None => None,
-        };
-        let case = Expr::Case(Case {
-            expr: None,
-            when_then_expr: branches,
-            else_expr,
-        });
-        Ok(exactly(case, &result))
+        let otherwise = case
+            .else_expr
+            .map(|otherwise| self.cast_to(*otherwise, &result, schema));
+        Ok(exactly(
+            self::case(branches, otherwise.transpose()?),
+            &result,
+        ))
     }
 }
 
@@ -477,13 +474,11 @@ fn exactly(case: Expr, logical_type: &LogicalType) -> Expr {
     plain_cast(case, logical_type)
 }
 
-fn case_of(branches: Vec<(Expr, Expr)>, otherwise: Option<Expr>) -> Expr {
+/// `CASE WHEN ... THEN ... [ELSE ...] END`
+pub fn case(branches: Vec<(Expr, Expr)>, otherwise: Option<Expr>) -> Expr {
     let boxed = |(when, then)| (Box::new(when), Box::new(then));
-    Expr::Case(Case {
-        expr: None,
-        when_then_expr: branches.into_iter().map(boxed).collect(),
-        else_expr: otherwise.map(Box::new),
-    })
+    let branches = branches.into_iter().map(boxed).collect();
+    Expr::Case(Case::new(None, branches, otherwise.map(Box::new)))
 }
 
 /// Costs nothing and can't fail.
@@ -500,13 +495,13 @@ fn coalesce(mut args: Vec<Expr>) -> Expr {
         return last;
     }
     let branch = |arg: Expr| (Expr::IsNotNull(Box::new(arg.clone())), arg);
-    case_of(args.into_iter().map(branch).collect(), Some(last))
+    case(args.into_iter().map(branch).collect(), Some(last))
 }
 
 fn if_else(mut args: Vec<Expr>) -> Expr {
     let otherwise = args.pop();
     match (args.pop(), args.pop()) {
-        (Some(then), Some(when)) => case_of(vec![(when, then)], otherwise),
+        (Some(then), Some(when)) => case(vec![(when, then)], otherwise),
         _ => Expr::Literal(ScalarValue::Null, None),
     }
 }

@@ -6,8 +6,8 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 
 use arrow::array::{
-    Array, ArrayRef, ArrowPrimitiveType, AsArray, BinaryArray, BooleanArray, PrimitiveArray,
-    StringArray, StringBuilder, UInt32Array,
+    Array, ArrayAccessor, ArrayRef, ArrowPrimitiveType, AsArray, BinaryArray, BooleanArray,
+    PrimitiveArray, StringArray, StringBuilder, UInt32Array,
 };
 use arrow::buffer::{BooleanBuffer, Buffer, OffsetBuffer};
 use arrow::compute::{cast, take};
@@ -120,12 +120,18 @@ impl Call {
         self.column(index)
     }
 
-    pub fn text(&self, index: usize) -> Result<Text<'_>> {
+    fn typed<'a, A>(
+        &'a self,
+        index: usize,
+        view: impl FnOnce(&'a ArrayRef) -> Option<A>,
+    ) -> Result<Operand<A>> {
         let (array, constant) = self.column(index)?;
-        match array.as_string_opt::<i32>() {
-            Some(array) => Ok(Text { array, constant }),
-            None => Err(self.wrong_type(index)),
-        }
+        let array = view(array).ok_or_else(|| self.wrong_type(index))?;
+        Ok(Operand { array, constant })
+    }
+
+    pub fn text(&self, index: usize) -> Result<Text<'_>> {
+        self.typed(index, |array| array.as_string_opt())
     }
 
     /// A string argument that may be missing.
@@ -134,27 +140,15 @@ impl Call {
     }
 
     pub fn bytes(&self, index: usize) -> Result<Bytes<'_>> {
-        let (array, constant) = self.column(index)?;
-        match array.as_binary_opt::<i32>() {
-            Some(array) => Ok(Bytes { array, constant }),
-            None => Err(self.wrong_type(index)),
-        }
+        self.typed(index, |array| array.as_binary_opt())
     }
 
     pub fn boolean(&self, index: usize) -> Result<Booleans<'_>> {
-        let (array, constant) = self.column(index)?;
-        match array.as_boolean_opt() {
-            Some(array) => Ok(Booleans { array, constant }),
-            None => Err(self.wrong_type(index)),
-        }
+        self.typed(index, |array| array.as_boolean_opt())
     }
 
     pub fn primitive<T: ArrowPrimitiveType>(&self, index: usize) -> Result<Numbers<'_, T>> {
-        let (array, constant) = self.column(index)?;
-        match array.as_primitive_opt::<T>() {
-            Some(array) => Ok(Numbers { array, constant }),
-            None => Err(self.wrong_type(index)),
-        }
+        self.typed(index, |array| array.as_primitive_opt())
     }
 
     /// A primitive argument that may be missing.
@@ -193,20 +187,27 @@ fn has_foreign_elements(array: &dyn Array) -> bool {
     }
 }
 
-/// A column of strings.
+/// An argument as a typed column.
 #[derive(Clone, Copy)]
-pub(crate) struct Text<'a> {
-    array: &'a StringArray,
+pub(crate) struct Operand<A> {
+    pub array: A,
     pub constant: bool,
 }
 
-impl<'a> Text<'a> {
+pub(crate) type Text<'a> = Operand<&'a StringArray>;
+pub(crate) type Bytes<'a> = Operand<&'a BinaryArray>;
+pub(crate) type Booleans<'a> = Operand<&'a BooleanArray>;
+pub(crate) type Numbers<'a, T> = Operand<&'a PrimitiveArray<T>>;
+
+impl<A: ArrayAccessor> Operand<A> {
     #[inline]
-    pub fn get(&self, row: usize) -> Option<&'a str> {
+    pub fn get(&self, row: usize) -> Option<A::Item> {
         let index = if self.constant { 0 } else { row };
         self.array.is_valid(index).then(|| self.array.value(index))
     }
+}
 
+impl<'a> Text<'a> {
     pub fn has_nulls(&self) -> bool {
         self.array.null_count() > 0
     }
@@ -228,49 +229,6 @@ impl<'a> Text<'a> {
         });
         let used = offsets[0] as usize..offsets[self.array.len()] as usize;
         (!self.constant && !hides_bytes).then(|| (self.array, &self.array.value_data()[used]))
-    }
-}
-
-/// A column of BYTES.
-#[derive(Clone, Copy)]
-pub(crate) struct Bytes<'a> {
-    array: &'a BinaryArray,
-    constant: bool,
-}
-
-impl<'a> Bytes<'a> {
-    pub fn get(&self, row: usize) -> Option<&'a [u8]> {
-        let index = if self.constant { 0 } else { row };
-        self.array.is_valid(index).then(|| self.array.value(index))
-    }
-}
-
-/// A column of BOOLEAN.
-#[derive(Clone, Copy)]
-pub(crate) struct Booleans<'a> {
-    array: &'a BooleanArray,
-    constant: bool,
-}
-
-impl Booleans<'_> {
-    pub fn get(&self, row: usize) -> Option<bool> {
-        let index = if self.constant { 0 } else { row };
-        self.array.is_valid(index).then(|| self.array.value(index))
-    }
-}
-
-/// A column of a primitive type.
-#[derive(Clone, Copy)]
-pub(crate) struct Numbers<'a, T: ArrowPrimitiveType> {
-    pub array: &'a PrimitiveArray<T>,
-    pub constant: bool,
-}
-
-impl<T: ArrowPrimitiveType> Numbers<'_, T> {
-    #[inline]
-    pub fn get(&self, row: usize) -> Option<T::Native> {
-        let index = if self.constant { 0 } else { row };
-        self.array.is_valid(index).then(|| self.array.value(index))
     }
 }
 

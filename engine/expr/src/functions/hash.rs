@@ -18,6 +18,7 @@ use super::function::{Function, Kernel};
 use super::params::{Argument, Param, Returns};
 use super::parsed::Parsed;
 use super::string::is_string;
+use super::text_or_bytes::bytes_of;
 use crate::coerce::types::{BYTES, STRING, is_integer, is_text};
 
 const TEXT_OR_BYTES: &[Param] = &[Param::TextOrBytes];
@@ -50,32 +51,6 @@ pub(super) fn functions() -> Vec<Function> {
     ]
 }
 
-/// A string's UTF-8 or the bytes.
-struct Source {
-    array: ArrayRef,
-    text: bool,
-}
-
-impl Source {
-    fn new(call: &Call, index: usize) -> Result<Self> {
-        Ok(Self {
-            array: call.array(index)?,
-            text: is_string(call.data_type(index)?),
-        })
-    }
-
-    fn get(&self, row: usize) -> Option<&[u8]> {
-        if self.array.is_null(row) {
-            return None;
-        }
-        Some(if self.text {
-            self.array.as_string::<i32>().value(row).as_bytes()
-        } else {
-            self.array.as_binary::<i32>().value(row)
-        })
-    }
-}
-
 fn put_digest<D: Digest>(out: &mut StringBuilder, bytes: &[u8]) {
     let digest = D::digest(bytes);
     let mut buffer = [0; 128];
@@ -86,15 +61,15 @@ fn put_digest<D: Digest>(out: &mut StringBuilder, bytes: &[u8]) {
 }
 
 fn digests<D: Digest>(call: &Call) -> Result<ArrayRef> {
-    let source = Source::new(call, 0)?;
+    let source = bytes_of(call, 0)?;
     texts(call.rows, |row, out| {
-        put_digest::<D>(out, source.get(row)?);
+        put_digest::<D>(out, source(row)?);
         Some(())
     })
 }
 
 fn sha2(call: &Call) -> Result<ArrayRef> {
-    let (source, bits) = (Source::new(call, 0)?, call.primitive::<Int32Type>(1)?);
+    let (source, bits) = (bytes_of(call, 0)?, call.primitive::<Int32Type>(1)?);
     let digests = Parsed::new(bits.constant, |row| {
         let put: fn(&mut StringBuilder, &[u8]) = match bits.get(row)? {
             224 => put_digest::<sha2::Sha224>,
@@ -110,7 +85,7 @@ fn sha2(call: &Call) -> Result<ArrayRef> {
         Some(Ok(put))
     })?;
     try_texts(call.rows, |row, out| {
-        let bytes = source.get(row)?;
+        let bytes = source(row)?;
         digests.with(row, |put| {
             put(out, bytes);
             Some(Ok(()))
@@ -119,9 +94,9 @@ fn sha2(call: &Call) -> Result<ArrayRef> {
 }
 
 fn to_base64(call: &Call) -> Result<ArrayRef> {
-    let source = Source::new(call, 0)?;
+    let source = bytes_of(call, 0)?;
     texts(call.rows, |row, out| {
-        put(out, &STANDARD.encode(source.get(row)?));
+        put(out, &STANDARD.encode(source(row)?));
         Some(())
     })
 }
@@ -131,9 +106,9 @@ fn from_base64(call: &Call) -> Result<ArrayRef> {
     let config =
         GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent);
     let engine = GeneralPurpose::new(&STANDARD_ALPHABET, config);
-    let source = Source::new(call, 0)?;
+    let source = bytes_of(call, 0)?;
     try_texts(call.rows, |row, out| {
-        let bytes = engine.decode(source.get(row)?).ok()?;
+        let bytes = engine.decode(source(row)?).ok()?;
         let Ok(text) = str::from_utf8(&bytes) else {
             return Some(exec_err!(
                 "the decoded bytes are not UTF-8, so a STRING cannot hold them"
@@ -155,9 +130,9 @@ fn hex_result(arguments: &[Argument]) -> Result<LogicalType> {
 /// Of a number its two's complement, of a string its UTF-8; in capitals.
 fn hex(call: &Call) -> Result<ArrayRef> {
     if is_string(call.data_type(0)?) {
-        let source = Source::new(call, 0)?;
+        let source = bytes_of(call, 0)?;
         return texts(call.rows, |row, out| {
-            put(out, &hex::encode_upper(source.get(row)?));
+            put(out, &hex::encode_upper(source(row)?));
             Some(())
         });
     }

@@ -66,7 +66,7 @@ fn elt_result(arguments: &[Argument]) -> Result<LogicalType> {
 type ByteReader<'a> = Box<dyn Fn(usize) -> Option<&'a [u8]> + 'a>;
 
 /// The bytes of an argument's rows; a text is compared by its bytes, too.
-fn bytes_of(call: &Call, index: usize) -> Result<ByteReader<'_>> {
+pub(super) fn bytes_of(call: &Call, index: usize) -> Result<ByteReader<'_>> {
     Ok(if *call.data_type(index)? == DataType::Binary {
         let bytes = call.bytes(index)?;
         Box::new(move |row| bytes.get(row))

@@ -1,74 +1,30 @@
 //! FLOAT and DOUBLE as texts, as Java's `Double.toString` has them.
 
-use std::fmt::Write;
+use std::fmt::{Debug, LowerExp, Write};
 
 /// "1.0", "1.0E10", "NaN": an exponent from 10^7 on and below 10^-3.
 pub(crate) fn write_f64(out: &mut impl Write, value: f64) {
-    if special(out, value) {
-        return;
-    }
-    if (1e-3..1e7).contains(&value.abs()) {
-        // In this range, `Debug` prints the same digits in the same form as Java.
-        let _ = write!(out, "{value:?}");
-        return;
-    }
-    write_digits(out, &format!("{value:e}"));
+    write(out, value);
 }
 
 /// As [`write_f64`], with the digits that tell a FLOAT.
 pub(crate) fn write_f32(out: &mut impl Write, value: f32) {
-    if special(out, f64::from(value)) {
-        return;
-    }
-    write_digits(out, &format!("{value:e}"));
+    write(out, value);
 }
 
-fn special(out: &mut impl Write, value: f64) -> bool {
-    let text = if value.is_nan() {
-        "NaN"
-    } else if value == f64::INFINITY {
-        "Infinity"
-    } else if value == f64::NEG_INFINITY {
-        "-Infinity"
-    } else if value == 0.0 {
-        if value.is_sign_negative() {
-            "-0.0"
-        } else {
-            "0.0"
-        }
+fn write(out: &mut impl Write, value: impl Into<f64> + Copy + Debug + LowerExp) {
+    let wide: f64 = value.into();
+    let _ = if wide.is_infinite() {
+        out.write_str(if wide < 0.0 { "-Infinity" } else { "Infinity" })
+    } else if wide.is_nan() || wide == 0.0 || (1e-3..1e7).contains(&wide.abs()) {
+        // For these, `Debug` prints the same digits in the same form as Java.
+        write!(out, "{value:?}")
     } else {
-        return false;
-    };
-    let _ = out.write_str(text);
-    true
-}
-
-/// From Rust's shortest scientific form ("-1.25e-7").
-fn write_digits(out: &mut impl Write, scientific: &str) {
-    let (mantissa, exponent) = scientific.split_once('e').unwrap_or((scientific, "0"));
-    let exponent: i32 = exponent.parse().unwrap_or(0);
-    let (sign, mantissa) = match mantissa.strip_prefix('-') {
-        Some(rest) => ("-", rest),
-        None => ("", mantissa),
-    };
-    if !(-3..7).contains(&exponent) {
+        let shortest = format!("{value:e}");
+        let (mantissa, exponent) = shortest.split_once('e').unwrap_or((&shortest, "0"));
         let point = if mantissa.contains('.') { "" } else { ".0" };
-        let _ = write!(out, "{sign}{mantissa}{point}E{exponent}");
-        return;
-    }
-    let digits: String = mantissa.chars().filter(|c| *c != '.').collect();
-    let _ = out.write_str(sign);
-    if exponent < 0 {
-        let zeros = (-exponent - 1) as usize;
-        let _ = write!(out, "0.{:0<zeros$}{digits}", "");
-        return;
-    }
-    let whole = exponent as usize + 1;
-    if digits.len() <= whole {
-        let _ = write!(out, "{digits:0<whole$}.0");
-    } else {
-        let _ = write!(out, "{}.{}", &digits[..whole], &digits[whole..]);
-    }
+        write!(out, "{mantissa}{point}E{exponent}")
+    };
 }
 
 #[cfg(test)]
@@ -104,14 +60,23 @@ mod tests {
     #[test]
     fn the_plain_form_has_the_digits_of_the_scientific_one() {
         use rand::{RngExt, SeedableRng};
+        let digits = |text: &str| {
+            let mantissa = text.split('E').next().unwrap().replace(['-', '.'], "");
+            mantissa.trim_matches('0').to_owned()
+        };
         let mut random = rand::rngs::SmallRng::seed_from_u64(1);
         for _ in 0..5000 {
             let value = random.random_range(-1.0..1.0) * 10f64.powi(random.random_range(-4..9));
             for value in [value, (value * 100.0).ceil() / 100.0 + 0.25, value.ceil()] {
-                let (mut found, mut expected) = (String::new(), String::new());
-                write_f64(&mut found, value);
-                write_digits(&mut expected, &format!("{value:e}"));
-                assert_eq!(found, expected);
+                let (mut double, mut float) = (String::new(), String::new());
+                write_f64(&mut double, value);
+                write_f32(&mut float, value as f32);
+                assert_eq!(
+                    (double.parse(), float.parse()),
+                    (Ok(value), Ok(value as f32))
+                );
+                assert_eq!(digits(&double), digits(&format!("{value:E}")));
+                assert_eq!(digits(&float), digits(&format!("{:E}", value as f32)));
             }
         }
     }

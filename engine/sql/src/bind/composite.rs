@@ -2,18 +2,19 @@
 //! functions that operators have, and an expression over their results.
 
 use datafusion_common::ScalarValue;
-use datafusion_expr::{Case, Cast, Expr, Operator, binary_expr};
+use datafusion_expr::{Cast, Expr, Operator, binary_expr};
 use sqlparser::ast::{
     self, DuplicateTreatment, Function, FunctionArg, FunctionArgExpr, FunctionArgumentClause,
     FunctionArguments, JsonNullClause, NullTreatment,
 };
 use weir_dataflow::agg::{ARRAY_AGG_IGNORE_NULLS, SQUARED_DISTANCES, Variance};
 use weir_dataflow::types::{LogicalField, LogicalType};
-use weir_expr::coerce::KNOWN_AS;
+use weir_expr::coerce::{KNOWN_AS, case};
 
 use super::expr::{AggregateCall, Analyzer};
 use super::over_window::Direction;
 use crate::error::{Result, SqlError};
+use crate::rel::aggregate::is_numeric;
 use crate::rel::expr::{literal_expr, scalar, text};
 use crate::rel::inputs;
 
@@ -234,21 +235,6 @@ fn is_text(field: &LogicalField) -> bool {
     )
 }
 
-fn is_numeric(field: &LogicalField) -> bool {
-    use LogicalType as T;
-    matches!(
-        field.logical_type,
-        T::TinyInt
-            | T::SmallInt
-            | T::Int
-            | T::BigInt
-            | T::Float
-            | T::Double
-            | T::Decimal(..)
-            | T::Null
-    )
-}
-
 fn listagg(mut arguments: Vec<(Expr, LogicalField)>) -> Result<Composite> {
     let separator = match arguments.len() {
         2 => match arguments.pop() {
@@ -443,14 +429,10 @@ fn divisor(count: Expr, sample: bool) -> Expr {
     let one = literal_expr(ScalarValue::Int64(Some(1)));
     let is_one = binary_expr(count.clone(), Operator::Eq, one.clone());
     let less = binary_expr(count, Operator::Minus, one);
-    Expr::Case(Case {
-        expr: None,
-        when_then_expr: vec![(
-            Box::new(is_one),
-            Box::new(literal_expr(ScalarValue::Int64(None))),
-        )],
-        else_expr: Some(Box::new(less)),
-    })
+    case(
+        vec![(is_one, literal_expr(ScalarValue::Int64(None)))],
+        Some(less),
+    )
 }
 
 fn cast(expr: Expr, to: LogicalType) -> Expr {

@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use datafusion_common::ScalarValue;
-use datafusion_expr::{Case, Expr};
+use datafusion_expr::Expr;
 use sqlparser::ast;
 use weir_dataflow::types::{LogicalField, LogicalType};
+use weir_expr::coerce::case;
 
 use super::call::implicit_cast;
 use crate::context::PlanContext;
@@ -233,13 +234,6 @@ fn by_set(
     if last == 0 {
         return literal(last);
     }
-    let branches = (0..last).map(|number| {
-        let is_set = set.clone().eq(number_of(number));
-        (Box::new(is_set), Box::new(literal(number)))
-    });
-    Expr::Case(Case::new(
-        None,
-        branches.collect(),
-        Some(Box::new(literal(last))),
-    ))
+    let branches = (0..last).map(|number| (set.clone().eq(number_of(number)), literal(number)));
+    case(branches.collect(), Some(literal(last)))
 }

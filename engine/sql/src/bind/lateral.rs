@@ -8,6 +8,7 @@ use sqlparser::ast::{
     self, Ident, JoinConstraint, JoinOperator, OrderByExpr, Query, SelectItem, SetExpr, Spanned,
     TableAlias,
 };
+use weir_expr::coerce::case;
 use weir_proto::v1::JoinKind;
 
 use super::correlation::{Correlation, List, key_columns, needs_outer_rows};
@@ -18,7 +19,7 @@ use super::query::{Binder, distinct};
 use super::scope::Scope;
 use super::subquery::domain::stand_in;
 use super::subquery::no_rows::NoRows;
-use super::subquery::{Named, STEPS_PER_RETRY, Sub, case, is_distinct};
+use super::subquery::{Named, STEPS_PER_RETRY, Sub, is_distinct};
 use super::{join, order_by};
 use crate::budget;
 use crate::context::PlanContext;
@@ -250,14 +251,10 @@ impl Lateral<'_> {
 
 /// The keys of ORDER BY, whose values are the columns from `first` on.
 fn sort_keys(order: &[OrderByExpr], first: usize) -> Vec<SortKey> {
-    let keys = order.iter().enumerate().map(|(number, key)| {
-        let direction = Direction::of(&key.options);
-        SortKey {
-            column: first + number,
-            descending: direction.descending,
-            nulls_first: direction.nulls_first,
-        }
-    });
+    let keys = order
+        .iter()
+        .zip(first..)
+        .map(|(key, column)| Direction::of(&key.options).by(column));
     keys.collect()
 }
 

@@ -206,12 +206,8 @@ fn order(
     scope: &Scope,
 ) -> Result<(usize, Vec<SortKey>)> {
     let key = |by: &OrderByExpr| {
-        let direction = Direction::of(&by.options);
-        Ok(SortKey {
-            column: plain_column(context, scope, &by.expr, "ORDER BY")?,
-            descending: direction.descending,
-            nulls_first: direction.nulls_first,
-        })
+        let column = plain_column(context, scope, &by.expr, "ORDER BY")?;
+        Ok(Direction::of(&by.options).by(column))
     };
     let keys = order_by.iter().map(key).collect::<Result<Vec<_>>>()?;
     let Some((first, others)) = keys.split_first() else {

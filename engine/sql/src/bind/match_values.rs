@@ -12,7 +12,7 @@ use weir_expr::coerce::KNOWN_AS;
 use weir_proto::v1::match_value::Pick;
 
 use super::aggregate;
-use super::call::takes_unit;
+use super::call::{is_distinct, takes_unit};
 use super::composite::{self, SORTED_ARRAY_AGG};
 use super::expr::{Analyzer, name_in_front};
 use super::scope::Scope;
@@ -409,11 +409,6 @@ fn has_variable_wildcard(function: &ast::Function) -> bool {
         )
     };
     matches!(&function.args, FunctionArguments::List(list) if list.args.iter().any(is_one))
-}
-
-fn is_distinct(function: &ast::Function) -> bool {
-    matches!(&function.args, FunctionArguments::List(list)
-        if list.duplicate_treatment == Some(ast::DuplicateTreatment::Distinct))
 }
 
 fn whole(expr: &ast::Expr) -> Result<u32> {

@@ -86,14 +86,10 @@ impl Binder<'_> {
             check_order("ORDER BY", &rel.columns[*place].field.logical_type)
                 .map_err(|error| SqlError::new(error.to_string()).at(&key.expr))?;
         }
-        let order = keys.iter().zip(places).map(|(key, column)| {
-            let direction = Direction::of(&key.options);
-            SortKey {
-                column,
-                descending: direction.descending,
-                nulls_first: direction.nulls_first,
-            }
-        });
+        let order = keys
+            .iter()
+            .zip(places)
+            .map(|(key, column)| Direction::of(&key.options).by(column));
         Ok((rel, order.collect()))
     }
 

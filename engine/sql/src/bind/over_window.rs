@@ -10,6 +10,7 @@ use sqlparser::ast::{
 use super::expr::Analyzer;
 use super::over::needs_over;
 use crate::error::{Result, SqlError};
+use crate::rel::SortKey;
 use crate::rel::{Frame, FrameBound, FrameUnits};
 
 /// The first rows of a partition up to this one.
@@ -44,6 +45,14 @@ impl Direction {
         Self {
             descending,
             nulls_first: options.nulls_first.unwrap_or(!descending),
+        }
+    }
+
+    pub fn by(self, column: usize) -> SortKey {
+        SortKey {
+            column,
+            descending: self.descending,
+            nulls_first: self.nulls_first,
         }
     }
 }

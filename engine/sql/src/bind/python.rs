@@ -5,8 +5,9 @@ pub(super) mod analyze;
 pub(super) mod names;
 pub(super) mod table;
 
-use datafusion_expr::{Case, Expr};
+use datafusion_expr::Expr;
 use weir_dataflow::types::LogicalField;
+use weir_expr::coerce::case;
 
 use crate::rel::python::is_called;
 
@@ -19,9 +20,8 @@ pub(super) fn guarded(
     // A non-deterministic filter could give the guard and the aggregate different answers.
     match filter.filter(|filter| is_called(argument) && !filter.is_volatile()) {
         Some(filter) => {
-            let branch = (Box::new(filter.clone()), Box::new(argument.clone()));
             let field = LogicalField::nullable(field.logical_type.clone());
-            (Expr::Case(Case::new(None, vec![branch], None)), field)
+            (case(vec![(filter.clone(), argument.clone())], None), field)
         }
         None => (argument.clone(), field.clone()),
     }

@@ -522,15 +522,11 @@ fn common_type(
         return Ok(left.clone());
     }
     let pair = [column("", left.clone()), column("", right.clone())];
-    let case = datafusion_expr::Case::new(
-        None,
-        vec![(
-            Box::new(Expr::IsNull(Box::new(input_ref(0)))),
-            Box::new(input_ref(0)),
-        )],
-        Some(Box::new(input_ref(1))),
+    let case = weir_expr::coerce::case(
+        vec![(input_ref(0).is_null(), input_ref(0))],
+        Some(input_ref(1)),
     );
-    let (_, field) = coerce(context, Expr::Case(case), &expr_schema(&pair)?)?;
+    let (_, field) = coerce(context, case, &expr_schema(&pair)?)?;
     Ok(LogicalField {
         logical_type: field.logical_type,
         nullable: left.nullable || right.nullable,

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use datafusion_common::ScalarValue;
 use datafusion_common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
-use datafusion_expr::{Case, Expr};
+use datafusion_expr::Expr;
 use sqlparser::ast;
 use weir_dataflow::types::{LogicalField, LogicalType};
-use weir_expr::coerce::KNOWN_AS;
+use weir_expr::coerce::{KNOWN_AS, case};
 
 use super::call::gives_proctime;
 use super::expr::{AggregateCall, Analyzer, check_condition, coerce};
@@ -387,8 +387,7 @@ fn aggregates(
                 let (expr, field) = python::guarded(expr, field, call.filter.as_ref());
                 let (expr, field) = match overflow_guard(&expr, calls) {
                     Some(guard) => {
-                        let branch = (Box::new(guard), Box::new(expr.clone()));
-                        let guarded = Expr::Case(Case::new(None, vec![branch], None));
+                        let guarded = case(vec![(guard, expr.clone())], None);
                         let field = LogicalField::nullable(field.logical_type);
                         (scalar(KNOWN_AS, vec![expr, guarded])?, field)
                     }

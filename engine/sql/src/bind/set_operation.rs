@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use datafusion_common::ScalarValue;
-use datafusion_expr::expr::Case;
 use datafusion_expr::{Expr, Operator, binary_expr};
 use weir_dataflow::types::{LogicalField, LogicalType};
+use weir_expr::coerce::case;
 
 use crate::rel::expr::{column, literal_expr};
 use crate::rel::inputs::input_ref;
@@ -91,14 +91,10 @@ fn repeated(operation: SetOperation, counted: RelRef, columns: Vec<Column>) -> R
     let width = columns.len();
     let (left, right) = (input_ref(width), input_ref(width + 1));
     let times = match operation {
-        SetOperation::Intersect => Expr::Case(Case::new(
-            None,
-            vec![(
-                Box::new(left.clone().lt(right.clone())),
-                Box::new(left.clone()),
-            )],
-            Some(Box::new(right.clone())),
-        )),
+        SetOperation::Intersect => case(
+            vec![(left.clone().lt(right.clone()), left.clone())],
+            Some(right.clone()),
+        ),
         SetOperation::Except => binary_expr(left.clone(), Operator::Minus, right.clone()),
     };
     let kept = match operation {

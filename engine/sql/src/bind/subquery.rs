@@ -15,7 +15,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use datafusion_common::ScalarValue;
-use datafusion_expr::{Case, Expr};
+use datafusion_expr::Expr;
 use sqlparser::ast::{self, Query, SetExpr, Visitor};
 use weir_dataflow::types::{LogicalField, LogicalType};
 use weir_proto::v1::JoinKind;
@@ -204,12 +204,6 @@ fn marker(name: &str) -> (Expr, Column) {
 
 fn boolean(value: Option<bool>) -> Expr {
     literal_expr(ScalarValue::Boolean(value))
-}
-
-pub(super) fn case(branches: Vec<(Expr, Expr)>, otherwise: Option<Expr>) -> Expr {
-    let boxed = |(when, then)| (Box::new(when), Box::new(then));
-    let branches = branches.into_iter().map(boxed).collect();
-    Expr::Case(Case::new(None, branches, otherwise.map(Box::new)))
 }
 
 /// GROUP BY the columns at `keys`, with calls of aggregates of at most one column.

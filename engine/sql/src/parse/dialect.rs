@@ -15,8 +15,8 @@
 //! [`Expr::CompoundIdentifier`] whatever the parts are.
 
 use sqlparser::ast::{
-    CastKind, DataType, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentList,
-    FunctionArguments, Ident, ObjectName, WindowSpec, WindowType,
+    CastKind, DataType, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentClause,
+    FunctionArgumentList, FunctionArguments, Ident, ObjectName, WindowSpec, WindowType,
 };
 use sqlparser::dialect::{Dialect, Precedence};
 use sqlparser::keywords::Keyword;
@@ -223,14 +223,23 @@ pub(super) fn call(name: Ident, args: Vec<Expr>, over: Option<WindowType>) -> Ex
     let args = args
         .into_iter()
         .map(|arg| FunctionArg::Unnamed(FunctionArgExpr::Expr(arg)));
+    call_with(name, args.collect(), Vec::new(), over)
+}
+
+pub(super) fn call_with(
+    name: Ident,
+    args: Vec<FunctionArg>,
+    clauses: Vec<FunctionArgumentClause>,
+    over: Option<WindowType>,
+) -> Expr {
     Expr::Function(Function {
         name: ObjectName::from(vec![name]),
         uses_odbc_syntax: false,
         parameters: FunctionArguments::None,
         args: FunctionArguments::List(FunctionArgumentList {
             duplicate_treatment: None,
-            args: args.collect(),
-            clauses: Vec::new(),
+            args,
+            clauses,
         }),
         filter: None,
         null_treatment: None,

@@ -2,8 +2,14 @@
 
 use weir_dataflow::agg::{ARRAY_AGG_IGNORE_NULLS, Variance};
 use weir_dataflow::types::{LogicalField, LogicalType};
+use weir_expr::coerce::types;
 
 use crate::error::{Result, SqlError};
+
+/// A number, or a bare NULL.
+pub(crate) fn is_numeric(field: &LogicalField) -> bool {
+    types::is_numeric(&field.logical_type) || field.logical_type == LogicalType::Null
+}
 
 /// The type of a call's result. `may_be_empty`: there may be no row (no GROUP BY, or a FILTER), so that the result is NULL.
 pub(crate) fn result_type(
@@ -42,19 +48,8 @@ pub(crate) fn result_type(
         )))
     };
     use LogicalType as T;
-    let numeric = matches!(
-        argument.logical_type,
-        T::TinyInt
-            | T::SmallInt
-            | T::Int
-            | T::BigInt
-            | T::Float
-            | T::Double
-            | T::Decimal(..)
-            | T::Null
-    );
     match (function, &argument.logical_type) {
-        ("SUM" | "AVG", _) if !numeric => return refuse("a number"),
+        ("SUM" | "AVG", _) if !is_numeric(argument) => return refuse("a number"),
         ("MIN" | "MAX", T::Row(_) | T::Array(_) | T::Map(..) | T::Multiset(_) | T::Variant) => {
             return refuse("a comparable type");
         }

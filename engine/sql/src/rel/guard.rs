@@ -8,8 +8,9 @@ use std::collections::BTreeMap;
 use datafusion_common::ScalarValue;
 use datafusion_common::metadata::FieldMetadata;
 use datafusion_common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
-use datafusion_expr::{BinaryExpr, Case, Expr, Operator};
+use datafusion_expr::{BinaryExpr, Expr, Operator};
 use weir_expr::cast;
+use weir_expr::coerce::case;
 
 use super::expr::{conjunction, conjuncts, is_cheap};
 use super::inputs::{all_inputs, replace_inputs};
@@ -95,8 +96,7 @@ fn literal_text(argument: &Expr) -> Option<&str> {
 pub(crate) fn marked(guard: Expr, then: Expr, otherwise: bool) -> Expr {
     let mark = FieldMetadata::from(BTreeMap::from([(MARK.to_owned(), String::new())]));
     let otherwise = Expr::Literal(ScalarValue::Boolean(Some(otherwise)), Some(mark));
-    let branch = (Box::new(guard), Box::new(then));
-    Expr::Case(Case::new(None, vec![branch], Some(Box::new(otherwise))))
+    case(vec![(guard, then)], Some(otherwise))
 }
 
 /// The arguments of [`marked`].

@@ -1,6 +1,5 @@
 //! Upsert keys: columns that identify a row of a relation, and whose changes stay in order through all exchanges.
 
-use datafusion_common::ScalarValue;
 use datafusion_expr::Expr;
 use weir_dataflow::agg::LAST_ROW;
 use weir_dataflow::types::LogicalType;
@@ -171,10 +170,7 @@ pub(crate) fn preserved_column(mut expr: &Expr) -> Option<usize> {
 }
 
 fn named_type(argument: &Expr) -> Option<LogicalType> {
-    match argument {
-        Expr::Literal(ScalarValue::Utf8(Some(name)), _) => weir_expr::type_text::parse(name),
-        _ => None,
-    }
+    weir_expr::type_text::parse(argument.as_literal()?.try_as_str()??)
 }
 
 fn is_injective(from: &LogicalType, to: &LogicalType) -> bool {

@@ -3,10 +3,11 @@
 //! A group without a window never ends, so it keeps the function's accumulator. Everywhere else, ARRAY_AGG collects the
 //! arguments and a scalar call aggregates the array, which gives these functions all kinds of window.
 
-use datafusion_expr::{Case, Expr};
+use datafusion_expr::Expr;
 use sqlparser::ast::{Function, FunctionArguments};
 use weir_dataflow::agg::PYTHON;
 use weir_dataflow::types::LogicalField;
+use weir_expr::coerce::case;
 
 use super::analyze::{cast_argument, cast_arguments, read_arguments};
 use super::names;
@@ -119,11 +120,7 @@ fn resolve_call(
         let label = text(&format!("{} {}", function.name(), function.result));
         let row = scalar("ROW", [&[label], call.arguments.as_slice()].concat())?;
         match resolved.filter.take() {
-            Some(filter) => Expr::Case(Case::new(
-                None,
-                vec![(Box::new(filter), Box::new(row))],
-                None,
-            )),
+            Some(filter) => case(vec![(filter, row)], None),
             None => row,
         }
     };

@@ -8,11 +8,11 @@ use datafusion_common::tree_node::{Transformed, TreeNode};
 use datafusion_common::{DFSchema, ScalarValue};
 use datafusion_expr::{Expr, Operator};
 use weir_dataflow::types::{LogicalField, LogicalType};
-use weir_expr::coerce::KNOWN_AS;
+use weir_expr::coerce::{KNOWN_AS, case};
 use weir_proto::v1::JoinKind;
 
 use super::domain::null_of;
-use super::{Named, Sub, aligned, case, joined, marker};
+use super::{Named, Sub, aligned, joined, marker};
 use crate::bind::correlation::equated;
 use crate::context::PlanContext;
 use crate::error::{Result, SqlError};

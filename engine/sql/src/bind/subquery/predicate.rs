@@ -9,10 +9,11 @@ use datafusion_common::ScalarValue;
 use datafusion_expr::{Expr, Operator};
 use sqlparser::ast::{self, BinaryOperator, Query};
 use weir_dataflow::types::LogicalType;
+use weir_expr::coerce::case;
 use weir_proto::v1::JoinKind;
 
 use super::domain::Domain;
-use super::{Named, Sub, aggregated, boolean, case, joined};
+use super::{Named, Sub, aggregated, boolean, joined};
 use crate::bind::correlation::{Correlation, List, key_columns, move_conditions};
 use crate::bind::expr::{Analyzer, coerce};
 use crate::bind::query::Binder;

@@ -2,9 +2,10 @@
 
 use datafusion_expr::Expr;
 use sqlparser::ast::Query;
+use weir_expr::coerce::case;
 use weir_proto::v1::JoinKind;
 
-use super::{Named, Sub, aggregated, case, is_distinct, joined};
+use super::{Named, Sub, aggregated, is_distinct, joined};
 use crate::bind::correlation::{Correlation, List, key_columns, move_conditions};
 use crate::bind::expr::coerce;
 use crate::bind::query::{Binder, distinct};

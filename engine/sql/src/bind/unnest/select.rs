@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
-use datafusion_expr::{Case, Expr};
+use datafusion_expr::Expr;
 use sqlparser::ast::{self, GroupByExpr, Query, Select, SelectItem, SetExpr, TableAlias};
+use weir_expr::coerce::case;
 
 use super::{Unnested, apply, ordinality, unnest};
 use crate::bind::expr::{Analyzer, coerce};
@@ -141,12 +142,7 @@ impl SelectedElements {
         for (mut expr, mut column) in self.list.into_iter().zip(self.columns) {
             if needs_guard(&expr) {
                 let has_element = input_ref(rel.columns.len() - 1).is_not_null();
-                let branch = (Box::new(has_element), Box::new(expr));
-                (expr, _) = coerce(
-                    context,
-                    Expr::Case(Case::new(None, vec![branch], None)),
-                    &schema,
-                )?;
+                (expr, _) = coerce(context, case(vec![(has_element, expr)], None), &schema)?;
             }
             column.field.nullable |= outer;
             projection.push(expr);

@@ -7,7 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use datafusion_common::DFSchema;
-use datafusion_expr::{Case, Expr};
+use datafusion_expr::Expr;
+use weir_expr::coerce::case;
 
 use super::round::{Round, Value};
 use crate::budget;
@@ -139,8 +140,7 @@ impl<'a> Stage<'a> {
         let value = match condition {
             Some(condition) if !is_cheap(&value) => {
                 field.nullable = true;
-                let branch = (Box::new(condition.clone()), Box::new(value));
-                Expr::Case(Case::new(None, vec![branch], None))
+                case(vec![(condition.clone(), value)], None)
             }
             _ => value,
         };
