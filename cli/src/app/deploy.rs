@@ -104,7 +104,7 @@ pub async fn submit(
     if response.as_ref().is_err_and(asks_for_hosting)
         && request.program.is_none()
         && let Some(local) =
-            program::of_script(&api, Venue::ClusterWithHostedState, &definition, &spec).await?
+            program::of_script(Venue::ClusterWithHostedState, &definition, &spec).await?
     {
         request.program = Some(program::upload(&api, local).await?);
         request.code.clear();

@@ -25,7 +25,7 @@ pub async fn find(
     spec: &v1::ApplicationSpec,
 ) -> anyhow::Result<Option<LocalProgram>> {
     if program_kind(&spec.code).is_none() {
-        return of_script(api, Venue::Cluster(&api.cluster), definition, spec).await;
+        return of_script(Venue::Cluster(&api.cluster), definition, spec).await;
     }
     let load = |path: &Path| program::load(&ProgramArgs::default(), path);
     let loaded = definition.local_code().as_deref().map(load).transpose();
@@ -40,7 +40,6 @@ pub async fn find(
 
 /// `None` if the job manager needs only the script's text.
 pub async fn of_script(
-    api: &Api,
     venue: Venue<'_>,
     definition: &Definition,
     spec: &v1::ApplicationSpec,
