@@ -41,8 +41,7 @@ format() {
 shopt -s nullglob
 # Each of these is compiled separately, because class names may repeat.
 programs=("$root"/tests/programs/*/ "$root"/examples/*/ "$root"/tests/bench/hosted*/)
-# Messages.java is generated.
-mapfile -t sources < <(find "$root/languages/java" "$root/tools" "${programs[@]}" -name target -prune -o -name '*.java' ! -name Messages.java -print)
+mapfile -t sources < <(find "$root/languages/java" "$root/tools" "${programs[@]}" -name target -prune -o -name '*.java' -print)
 
 if [ "${1:-}" = format ]; then
   shift
@@ -50,6 +49,13 @@ if [ "${1:-}" = format ]; then
   format --replace "$@"
   exit
 fi
+
+# Messages.java comes from the last development build. javac finds it on the class path.
+generated=
+for file in "${CARGO_TARGET_DIR:-${WEIR_CACHE:-$HOME/.cache/weir}/target}"/debug/build/weir-flink-*/out/weir/host/bridge/Messages.java; do
+  [ "$generated" -nt "$file" ] || generated=$file
+done
+: "${generated:?is missing: Messages.java. Run tools/cargo.sh build --workspace}"
 
 arguments=()
 for lock in "$root"/languages/flink/locks/flink-*.lock; do
@@ -60,7 +66,7 @@ for lock in "$root"/languages/flink/locks/flink-*.lock; do
     awk -v line="$line" '$1 == "*" || $1 == line "" {print $2}' "$root/languages/java/lint-dependencies.txt"
   )
   path=$(class_path "${jars[@]}")
-  arguments+=("$line=$path")
+  arguments+=("$line=${generated%/weir/host/*}:$path")
 done
 output=$(mktemp -d)
 trap 'rm -rf "$output"' EXIT

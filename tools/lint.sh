@@ -9,12 +9,13 @@ cargo machete
 ruff check
 ruff format --check
 $phase "lint: cargo-deny" cargo deny check bans licenses sources
-# Each of these three uses one core, and on a first run waits for downloads.
+# Each of these two uses one core, and on a first run waits for downloads.
 env --default-signal=INT bash -ec '
   tools/phase.sh "lint: dashboard" tools/dashboard.sh lint
-  tools/phase.sh "lint: mypy" tools/python-lint.sh
-  tools/phase.sh "lint: Java" tools/java-lint.sh' &
+  tools/phase.sh "lint: mypy" tools/python-lint.sh' &
 status=0
 $phase "build and lint: Rust" tools/clippy.sh || status=$?
+# The build generates a part of the Java host.
+$phase "lint: Java" tools/java-lint.sh || status=$?
 wait $! || status=$?
 exit $status

@@ -22,7 +22,9 @@ pub use error::{
     ConnectorError, JavaError, LibraryError, PackageError, RuntimeError, UnsupportedVersion,
 };
 pub use java::Java;
-pub use library::{HostFile, Library, LogProgress, Progress, Status, register_host};
+pub use library::{
+    GENERATED_SOURCES, HostFile, Library, LogProgress, Progress, Status, register_host,
+};
 pub use line::{Line, LineChoice};
 pub use options::split as split_options;
 pub use package::{Package, PackageKind, extract};

@@ -18,7 +18,7 @@ use weir_common::config::JavaConfig;
 use crate::error::LibraryError;
 use crate::java::Java;
 use crate::line::Line;
-pub use host::{HostFile, register_host};
+pub use host::{GENERATED_SOURCES, HostFile, register_host};
 pub(crate) use jars::Jars;
 use lock_file::LockFile;
 

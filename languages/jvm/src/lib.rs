@@ -10,8 +10,6 @@
 mod error;
 mod frame;
 mod handles;
-#[cfg(test)]
-mod java_messages;
 mod machine;
 mod natives;
 mod objects;

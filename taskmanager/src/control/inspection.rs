@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use prost::Message as _;
+use prost::Message;
 use tokio::io::AsyncReadExt;
 use tokio::sync::Semaphore;
 use tonic::Status;
@@ -34,6 +34,7 @@ use crate::runtime::worker::protocol::{
     Assignment, InspectAssignment, PlanAssignment, Report, TestAssignment,
 };
 use crate::runtime::worker::sizing::Memory;
+use crate::user_code::artifacts;
 use crate::user_code::java::{IdleInspection, Inspection, Request};
 use crate::user_code::python::PythonOptions;
 use sampling::SampleError;
@@ -41,8 +42,6 @@ use sampling::SampleError;
 const MAX_TIMEOUT: Duration = Duration::from_secs(3600);
 const TESTS_TIMEOUT: Duration = Duration::from_secs(60);
 const ERROR_FILE_BYTES: usize = 64 << 10;
-/// In the worker's directory.
-const OUTPUT: &str = "output";
 
 #[derive(Default)]
 pub struct Inspections {
@@ -106,19 +105,14 @@ pub async fn plan(
     let planning = async {
         let _permit = planners.acquire().await;
         let mut response = v1::PlanProgramResponse::default();
+        let run = || Run::new(resources, config, &log_id);
         match (program, python, tests, java) {
-            (Some(program), ..) => {
-                response.graph = Some(run(resources, config, &log_id, &program).await?)
-            }
-            (None, Some(sources), ..) => {
-                response.python = Some(inspect(resources, config, &log_id, sources).await?)
-            }
+            (Some(program), ..) => response.graph = Some(run()?.plan(&program).await?),
+            (None, Some(sources), ..) => response.python = Some(run()?.inspect(sources).await?),
             (None, None, Some(tests), _) if tests.comparison.is_some() => {
-                response.compared = Some(compare(resources, config, &log_id, tests).await?)
+                response.compared = Some(run()?.compare(tests).await?)
             }
-            (None, None, Some(tests), _) => {
-                response.tested = Some(run_tests(resources, config, &log_id, &tests).await?)
-            }
+            (None, None, Some(tests), _) => response.tested = Some(run()?.test(&tests).await?),
             (None, None, None, Some(question)) => {
                 response.java =
                     Some(ask_java(resources, &inspections.idle_jvm, &log_id, &question).await?)
@@ -143,81 +137,154 @@ pub async fn plan(
     }
 }
 
-async fn run(
-    resources: &Arc<Resources>,
-    config: &Config,
-    log_id: &JobId,
-    program: &v1::Program,
-) -> Result<v1::JobGraph, Status> {
-    let directory = Directory::create(resources).map_err(cannot_run)?;
-    let output = directory.path().join(OUTPUT);
-    let assignment = PlanAssignment {
-        program: directory.path().join("program.pb"),
-        artifacts: fetch(resources, program, directory.path()).await?,
-        output: output.clone(),
-    };
-    let written = tokio::fs::write(&assignment.program, program.encode_to_vec()).await;
-    written.map_err(cannot_run)?;
-    let settings = WorkerSettings::of(&program.settings).for_planning();
-    run_worker(
-        resources,
-        config,
-        log_id,
-        &directory,
-        &settings,
-        Assignment::Plan(assignment),
-    )
-    .await?;
-    let bytes = read(&output.join("graph.pb"), CONTROL_MESSAGE_BYTES).await;
-    let graph = v1::JobGraph::decode(&bytes.map_err(cannot_run)?[..]);
-    let graph = graph.map_err(|error| refusal(log_id, &format!("invalid job graph: {error}")))?;
-    upload(resources, &graph, &output, &program.location).await?;
-    Ok(graph)
+/// The work of one worker process.
+struct Run<'a> {
+    resources: &'a Resources,
+    config: &'a Config,
+    log_id: &'a JobId,
+    directory: Directory,
 }
 
-async fn inspect(
-    resources: &Arc<Resources>,
-    config: &Config,
-    log_id: &JobId,
-    mut sources: v1::PythonSources,
-) -> Result<v1::PythonBundle, Status> {
-    let directory = Directory::create(resources).map_err(cannot_run)?;
-    let (cache, output) = (
-        directory.path().join("artifacts"),
-        directory.path().join(OUTPUT),
-    );
-    let mut downloads = BTreeMap::new();
-    for (url, object) in std::mem::take(&mut sources.objects) {
-        let path =
-            crate::user_code::artifacts::fetch(&object, "", &cache, &resources.options.s3).await;
-        downloads.insert(
-            url,
-            path.map_err(|error| Status::internal(error.to_string()))?,
-        );
+impl<'a> Run<'a> {
+    fn new(
+        resources: &'a Arc<Resources>,
+        config: &'a Config,
+        log_id: &'a JobId,
+    ) -> Result<Self, Status> {
+        Ok(Self {
+            resources,
+            config,
+            log_id,
+            directory: Directory::create(resources).map_err(cannot_run)?,
+        })
     }
-    let assignment = InspectAssignment {
-        sources: directory.path().join("sources.pb"),
-        downloads,
-        interpreter: PythonOptions::new(config)
-            .interpreter(sources.executable())
-            .executable,
-        output: output.clone(),
-    };
-    let written = tokio::fs::write(&assignment.sources, sources.encode_to_vec()).await;
-    written.map_err(cannot_run)?;
-    let settings = WorkerSettings::default();
-    run_worker(
-        resources,
-        config,
-        log_id,
-        &directory,
-        &settings,
-        Assignment::Inspect(assignment),
-    )
-    .await?;
-    let bytes = read(&output.join("bundle.pb"), CONTROL_MESSAGE_BYTES).await;
-    let bundle = v1::PythonBundle::decode(&bytes.map_err(cannot_run)?[..]);
-    bundle.map_err(|error| refusal(log_id, &format!("invalid Python bundle: {error}")))
+
+    async fn plan(&self, program: &v1::Program) -> Result<v1::JobGraph, Status> {
+        let mut artifacts = Vec::new();
+        for artifact in program.code.iter().chain(&program.jars) {
+            let path = self.fetch(artifact, &program.location).await?;
+            artifacts.push((artifact.sha256.clone(), path));
+        }
+        let assignment = Assignment::Plan(PlanAssignment {
+            program: self.write(program).await?,
+            artifacts,
+            output: self.output(),
+        });
+        let settings = WorkerSettings::of(&program.settings).for_planning();
+        let graph = self.execute(&settings, assignment).await?;
+        upload(self.resources, &graph, &self.output(), &program.location).await?;
+        Ok(graph)
+    }
+
+    async fn inspect(&self, mut sources: v1::PythonSources) -> Result<v1::PythonBundle, Status> {
+        let mut downloads = BTreeMap::new();
+        for (url, object) in std::mem::take(&mut sources.objects) {
+            downloads.insert(url, self.fetch(&object, "").await?);
+        }
+        let interpreter = PythonOptions::new(self.config).interpreter(sources.executable());
+        let assignment = Assignment::Inspect(InspectAssignment {
+            sources: self.write(&sources).await?,
+            downloads,
+            interpreter: interpreter.executable,
+            output: self.output(),
+        });
+        self.execute(&WorkerSettings::default(), assignment).await
+    }
+
+    /// This process reads the tables, because a worker has no secrets.
+    async fn compare(&self, mut tests: v1::PlannedTests) -> Result<v1::ApplicationDiff, Status> {
+        let graph = tests.graph.get_or_insert_default();
+        let comparison = tests.comparison.get_or_insert_default();
+        let sample = match sampling::fill(self.resources, graph, comparison).await {
+            Ok(sample) => sample,
+            Err(error) => {
+                return Ok(v1::ApplicationDiff {
+                    not_compared: redact(&error.to_string()).into_owned(),
+                    has_failed: matches!(error, SampleError::Undecodable { .. }),
+                    ..Default::default()
+                });
+            }
+        };
+        let compared: v1::ApplicationDiff = self.test(&tests).await?;
+        Ok(v1::ApplicationDiff { sample, ..compared })
+    }
+
+    async fn test<T: Message + Default>(&self, tests: &v1::PlannedTests) -> Result<T, Status> {
+        let assignment = Assignment::Test(TestAssignment {
+            tests: self.write(tests).await?,
+            output: self.output(),
+        });
+        let settings = WorkerSettings::default();
+        let ended = tokio::time::timeout(TESTS_TIMEOUT, self.execute(&settings, assignment)).await;
+        ended.map_err(|_| {
+            Status::failed_precondition(format!(
+                "the tests did not end within {} s; run longer ones with `weir test`",
+                TESTS_TIMEOUT.as_secs()
+            ))
+        })?
+    }
+
+    /// Downloads a file, unless the request contains it.
+    async fn fetch(&self, artifact: &v1::Artifact, location: &str) -> Result<PathBuf, Status> {
+        let cache = self.directory.path().join("artifacts");
+        let path = artifacts::fetch(artifact, location, &cache, &self.resources.options.s3).await;
+        path.map_err(|error| Status::internal(error.to_string()))
+    }
+
+    async fn write(&self, input: &impl Message) -> Result<PathBuf, Status> {
+        let path = self.directory.path().join("input.pb");
+        let written = tokio::fs::write(&path, input.encode_to_vec()).await;
+        written.map(|()| path).map_err(cannot_run)
+    }
+
+    fn output(&self) -> PathBuf {
+        self.directory.path().join("output")
+    }
+
+    /// Returns the result that the worker has written to [`Self::output`].
+    async fn execute<T: Message + Default>(
+        &self,
+        settings: &WorkerSettings,
+        assignment: Assignment,
+    ) -> Result<T, Status> {
+        let (log_id, output) = (self.log_id, self.output());
+        let (work, file, content) = match &assignment {
+            Assignment::Inspect(_) => (
+                "imported the Python functions",
+                "bundle.pb",
+                "Python bundle",
+            ),
+            Assignment::Test(_) => ("ran the tests", "results.pb", "test results"),
+            _ => ("ran the program's main()", "graph.pb", "job graph"),
+        };
+        let launch = Launch {
+            parent: self.config,
+            directory: self.directory.path(),
+            job: log_id.as_str(),
+            slots: 1,
+            settings,
+            memory: Memory::for_planning(&self.config.worker),
+        };
+        let grant = grant(self.resources, log_id).await;
+        let started = Process::start(&launch, assignment, grant).await;
+        let (mut process, mut socket) = started.map_err(cannot_run)?;
+        let has_result = tokio::select! {
+            Ok(_) = Report::read(&mut socket) => true,
+            () = process.exiting() => false,
+        };
+        let ended = process.finish().await;
+        if let Ok(error) = read(&output.join("error.txt"), ERROR_FILE_BYTES).await {
+            return Err(refusal(log_id, &String::from_utf8_lossy(&error)));
+        }
+        if !has_result {
+            let cause = ended.cause().message;
+            let message = format!("the process that {work} failed: {cause}");
+            return Err(refusal(log_id, &message));
+        }
+        let bytes = read(&output.join(file), CONTROL_MESSAGE_BYTES).await;
+        let result = T::decode(&bytes.map_err(cannot_run)?[..]);
+        result.map_err(|error| refusal(log_id, &format!("invalid {content}: {error}")))
+    }
 }
 
 /// The JVM gets no secrets other than those of the question's table.
@@ -263,117 +330,6 @@ async fn grant(resources: &Resources, log_id: &JobId) -> Option<Grant> {
             .grant_planner(log_id.as_str())
             .await,
     )
-}
-
-/// This process reads the tables, because a worker has no secrets.
-async fn compare(
-    resources: &Arc<Resources>,
-    config: &Config,
-    log_id: &JobId,
-    mut tests: v1::PlannedTests,
-) -> Result<v1::ApplicationDiff, Status> {
-    let graph = tests.graph.get_or_insert_default();
-    let sampled = sampling::fill(resources, graph, tests.comparison.get_or_insert_default()).await;
-    let sample = match sampled {
-        Ok(sample) => sample,
-        Err(error) => {
-            return Ok(v1::ApplicationDiff {
-                not_compared: redact(&error.to_string()).into_owned(),
-                has_failed: matches!(error, SampleError::Undecodable { .. }),
-                ..Default::default()
-            });
-        }
-    };
-    let compared: v1::ApplicationDiff = run_tests(resources, config, log_id, &tests).await?;
-    Ok(v1::ApplicationDiff { sample, ..compared })
-}
-
-async fn run_tests<Results: prost::Message + Default>(
-    resources: &Arc<Resources>,
-    config: &Config,
-    log_id: &JobId,
-    tests: &v1::PlannedTests,
-) -> Result<Results, Status> {
-    let directory = Directory::create(resources).map_err(cannot_run)?;
-    let output = directory.path().join(OUTPUT);
-    let assignment = TestAssignment {
-        tests: directory.path().join("tests.pb"),
-        output: output.clone(),
-    };
-    let written = tokio::fs::write(&assignment.tests, tests.encode_to_vec()).await;
-    written.map_err(cannot_run)?;
-    let (settings, assignment) = (WorkerSettings::default(), Assignment::Test(assignment));
-    let running = run_worker(resources, config, log_id, &directory, &settings, assignment);
-    let ended = tokio::time::timeout(TESTS_TIMEOUT, running).await;
-    ended.map_err(|_| {
-        Status::failed_precondition(format!(
-            "the tests did not end within {} s; run longer ones with `weir test`",
-            TESTS_TIMEOUT.as_secs()
-        ))
-    })??;
-    let bytes = read(&output.join("results.pb"), CONTROL_MESSAGE_BYTES).await;
-    let results = Results::decode(&bytes.map_err(cannot_run)?[..]);
-    results.map_err(|error| refusal(log_id, &format!("invalid test results: {error}")))
-}
-
-/// Succeeds if the worker has written its result to [`OUTPUT`].
-async fn run_worker(
-    resources: &Resources,
-    config: &Config,
-    log_id: &JobId,
-    directory: &Directory,
-    settings: &WorkerSettings,
-    assignment: Assignment,
-) -> Result<(), Status> {
-    let output = directory.path().join(OUTPUT);
-    let work = match &assignment {
-        Assignment::Inspect(_) => "imported the Python functions",
-        Assignment::Test(_) => "ran the tests",
-        _ => "ran the program's main()",
-    };
-    let launch = Launch {
-        parent: config,
-        directory: directory.path(),
-        job: log_id.as_str(),
-        slots: 1,
-        settings,
-        memory: Memory::for_planning(&config.worker),
-    };
-    let grant = grant(resources, log_id).await;
-    let started = Process::start(&launch, assignment, grant).await;
-    let (mut process, mut socket) = started.map_err(cannot_run)?;
-    let has_result = tokio::select! {
-        Ok(_) = Report::read(&mut socket) => true,
-        () = process.exiting() => false,
-    };
-    let ended = process.finish().await;
-    if let Ok(error) = read(&output.join("error.txt"), ERROR_FILE_BYTES).await {
-        return Err(refusal(log_id, &String::from_utf8_lossy(&error)));
-    }
-    if !has_result {
-        let cause = ended.cause().message;
-        let message = format!("the process that {work} failed: {cause}");
-        return Err(refusal(log_id, &message));
-    }
-    Ok(())
-}
-
-/// Downloads the program's files that the request does not contain.
-async fn fetch(
-    resources: &Resources,
-    program: &v1::Program,
-    directory: &Path,
-) -> Result<Vec<(String, PathBuf)>, Status> {
-    let cache = directory.join("artifacts");
-    let mut paths = Vec::new();
-    for artifact in program.code.iter().chain(&program.jars) {
-        let s3 = &resources.options.s3;
-        let path =
-            crate::user_code::artifacts::fetch(artifact, &program.location, &cache, s3).await;
-        let path = path.map_err(|error| Status::internal(error.to_string()))?;
-        paths.push((artifact.sha256.clone(), path));
-    }
-    Ok(paths)
 }
 
 /// Stores the artifacts that `main()` has produced and that are too large for the graph.

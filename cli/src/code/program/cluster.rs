@@ -10,7 +10,7 @@ use weir_common::config::Config;
 use weir_common::problem::Problem;
 use weir_proto::jvm::program_request::Kind as Request;
 use weir_proto::jvm::{JobDescription, ProgramReply};
-use weir_proto::v1::{self, JobState};
+use weir_proto::v1;
 
 use super::engine::{self, Engine, HOSTED_STATE, hosting_warning};
 use super::launch::{Launched, artifacts};

@@ -25,6 +25,10 @@ const OVERRIDE_VARIABLE: &str = "WEIR_JAVA_HOST";
 const COMPILE_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 const MAX_OUTPUT_LINES: usize = 40;
 
+/// The directory of the host's sources that the build has generated. It exists only on that machine.
+pub const GENERATED_SOURCES: &str = env!("OUT_DIR");
+const MESSAGES: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/weir/host/bridge/Messages.java"));
+
 static SOURCES: OnceLock<Vec<HostFile>> = OnceLock::new();
 
 /// A source file or resource of the host.
@@ -54,7 +58,8 @@ pub async fn jar(
         let jar = Path::new(&dir).join(format!("host-{line}.jar"));
         return jar.canonicalize().map_err(|_| LibraryError::NoHostJar(jar));
     }
-    let sources = select(SOURCES.get().ok_or(LibraryError::NoHostSources)?, line);
+    let mut sources = select(SOURCES.get().ok_or(LibraryError::NoHostSources)?, line);
+    sources.insert(Path::new("weir/host/bridge/Messages.java"), MESSAGES);
     let compiler = Compiler {
         line,
         library,

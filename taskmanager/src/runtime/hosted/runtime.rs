@@ -13,6 +13,7 @@ use weir_proto::v1;
 
 use super::mailbox::Mailbox;
 use super::options::HostedOptions;
+use crate::user_code::java::parse_line;
 
 /// Its `run(long)` reads the process endpoint.
 const RUNTIME_CLASS: &str = "weir.host.runtime.HostedRuntime";
@@ -81,11 +82,6 @@ impl Runtime {
         let reason = reason.ok().and_then(|it| it.clone()).unwrap_or_default();
         format!("the Java runtime has stopped: {reason}")
     }
-}
-
-fn parse_line(flink_version: &str) -> Result<Line> {
-    let line = flink_version.parse::<Line>();
-    line.map_err(|error| Error::Config(error.to_string()))
 }
 
 /// The interpreter for a job's PyFlink operators, if it has any. Installs PyFlink if necessary.

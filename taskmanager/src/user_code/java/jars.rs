@@ -91,7 +91,7 @@ fn provides(jars: &[PathBuf], connector: &str) -> bool {
     connector.is_ok_and(|connector| jars.iter().any(|jar| connector.is_in(jar)))
 }
 
-fn parse_line(version: &str) -> Result<Line> {
+pub fn parse_line(version: &str) -> Result<Line> {
     version
         .parse::<Line>()
         .map_err(|error| Error::Config(error.to_string()))

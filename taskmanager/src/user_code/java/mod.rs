@@ -9,7 +9,7 @@ mod worker;
 
 pub(crate) use inspection::{IdleInspection, Inspection, Request};
 pub use inspector::Inspector;
-pub use jars::class_path;
+pub use jars::{class_path, parse_line};
 pub(crate) use launcher::JavaOptions;
 pub use secrets::resolve_table;
 pub(crate) use worker::{program, setup};

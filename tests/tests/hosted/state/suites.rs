@@ -62,7 +62,8 @@ fn passes(line: &str) {
     javac.arg(classes.path());
     javac.arg("-cp").arg(std::env::join_paths(&jars).unwrap());
     javac.arg("-sourcepath");
-    javac.arg(std::env::join_paths(host).unwrap());
+    let generated = PathBuf::from(weir_flink::GENERATED_SOURCES);
+    javac.arg(std::env::join_paths(host.iter().chain([&generated])).unwrap());
     let sources = tests.iter().flat_map(|it| std::fs::read_dir(it).unwrap());
     succeed(javac.args(sources.map(|entry| entry.unwrap().path())));
 

@@ -1,6 +1,5 @@
 package weir.host.client;
 
-import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Objects;
@@ -14,7 +13,6 @@ import weir.host.runtime.protocol.Reports;
 
 /** Explains why a program's main() has failed, and how to fix it. */
 final class Diagnosis {
-  private static final int CAUSES_MAX = 64;
   private static final Pattern CLASS_VERSION =
       Pattern.compile("(\\S+) has been compiled by .*?\\(class file version (\\d{1,4})");
   private static final Pattern ENTRY_POINT = Pattern.compile("entry point class '(.*?)'");
@@ -22,7 +20,8 @@ final class Diagnosis {
   private Diagnosis() {}
 
   static String describe(Throwable thrown, String program, boolean lacksProperties) {
-    List<Throwable> causes = causes(thrown);
+    List<Throwable> causes =
+        org.apache.commons.lang3.exception.ExceptionUtils.getThrowableList(thrown);
     for (Throwable cause : causes) {
       if (cause instanceof WeirException) {
         return cause.getMessage();
@@ -56,14 +55,6 @@ final class Diagnosis {
         + what
         + ", which would run outside Weir; use"
         + " StreamExecutionEnvironment.getExecutionEnvironment()";
-  }
-
-  private static List<Throwable> causes(Throwable thrown) {
-    List<Throwable> causes = new ArrayList<>();
-    for (Throwable it = thrown; it != null && causes.size() < CAUSES_MAX; it = it.getCause()) {
-      causes.add(it);
-    }
-    return causes;
   }
 
   private static boolean isFromMain(Throwable thrown) {
