@@ -13,7 +13,8 @@ fn a_source_beyond_loopback_verifies_its_server_or_opts_out() {
     let path = std::env::join_paths(jars).unwrap();
     let mut javac = Command::new("javac");
     javac.current_dir(hosted::repository());
-    javac.args(["-proc:none", "-sourcepath", "languages/java/host/common"]);
+    let sources = ["languages/java/host/common", weir_flink::GENERATED_SOURCES];
+    javac.args(["-proc:none", "-sourcepath", &sources.join(":")]);
     javac.arg("-cp").arg(&path).arg("-d").arg(classes.path());
     succeed(javac.arg("tests/programs/cdc-tls/weir/host/cdc/CdcTlsTest.java"));
     let mut java = Command::new("java");
