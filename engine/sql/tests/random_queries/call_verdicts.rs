@@ -1,6 +1,6 @@
 //! The verdicts of edits to VARIANT expressions, and to the clauses of aggregate and window functions.
 
-use super::verdicts::{TABLES, TOTALS, check, plan};
+use super::verdicts::{TOTALS, check};
 
 const FIELD: &str = "INSERT INTO keyed SELECT shop, COUNT(DISTINCT PARSE_JSON(code)['a'][1]) FROM sales GROUP BY shop";
 const CONSTANT: &str = "INSERT INTO keyed SELECT shop, COUNT(*) FILTER (WHERE TRY_PARSE_JSON(code) = PARSE_JSON('[1]')) FROM sales GROUP BY shop";
