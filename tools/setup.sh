@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs what building and testing need and is missing: Debian packages, and tools in $WEIR_CACHE.
 # Packages need root or sudo. None of them is a system service: tests/services unpacks servers into the cache.
-# Usage: tools/setup.sh build|dashboard|workspace|package|lint|unit|test|bench|image
+# Usage: tools/setup.sh build|dashboard|workspace|package|lint|unit|test [full]|bench|image
 # build: the binary alone. workspace: the tests' and benchmarks' code as well, without the services.
 # lint and test also install the linters and cargo-nextest into $WEIR_CACHE/tools/bin, and, like dashboard, Node.js.
 # bench also installs DuckDB.
@@ -30,6 +30,8 @@ if [ "${1:-build}" = test ]; then
   [ -n "${WEIR_CHROMIUM:-}" ] || command -v chromium chromium-browser google-chrome google-chrome-stable >/dev/null || packages+=(chromium)
   want mariadb-server-core /usr/sbin/mariadbd
   want mariadb-client-core mariadb
+fi
+if [ "${2:-}" = full ]; then
   want krb5-user kinit
   compgen -G '/usr/lib/*/sasl2/libgssapiv2.so' >/dev/null || packages+=(libsasl2-modules-gssapi-mit)
 fi

@@ -68,6 +68,7 @@ full() { # full [TEXT...]
   export WEIR_TEST_FULL=1 WEIR_RANDOM_SECONDS=${WEIR_RANDOM_SECONDS:-120}
   export WEIR_RANDOM_FIRST=${WEIR_RANDOM_FIRST:-${WEIR_SEEDS%%[, ]*}000000}
   [ -z "${ALL:-}" ] || export WEIR_TEST_ALL=1
+  tools/setup.sh test full
   build
   prepare_rust full
   if [ -n "${ALL:-}$*" ]; then

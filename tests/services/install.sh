@@ -2,15 +2,15 @@
 # Installs the servers and clients of the end-to-end tests into $WEIR_CACHE. Usage: install.sh short|full WEIR-BINARY
 set -euo pipefail
 cd "$(dirname "$0")"
-for service in kafka s3 kinesis dynamodb glue ministack postgres pgbouncer; do "./$service.sh" install; done
-for tool in helm promtool aws-clients kubernetes-validate pyiceberg; do "./$tool.sh"; done
+for service in kafka s3 kinesis dynamodb glue ministack postgres; do "./$service.sh" install; done
+for tool in helm promtool kubernetes-validate pyiceberg; do "./$tool.sh"; done
 "$2" flink install
 "$2" flink install --connector iceberg
 ../../tools/python-env.sh
 [ "$1" = full ] || exit 0
-for service in kerberos kube flink-sql-clients iceberg-rest; do "./$service.sh" install; done
+for service in pgbouncer kerberos kube flink-sql-clients iceberg-rest; do "./$service.sh" install; done
 for version in 8.0.33 8.4.2; do MYSQL_VERSION=$version ./mysql.sh install; done
 for version in 1.4.2 1.11.0; do ./iceberg-java.sh $version; done
-for tool in powertools opentofu; do "./$tool.sh"; done
+for tool in aws-clients powertools opentofu; do "./$tool.sh"; done
 "$2" flink install 2.3 --python
 "$2" flink install --connector postgres-cdc,mysql-cdc,paimon
