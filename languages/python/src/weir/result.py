@@ -33,9 +33,8 @@ class Result:
     """What a statement returns. A query starts only when its rows are requested, and each request runs it again."""
 
     def __init__(self, session: Session, operation: Operation) -> None:
-        import pyarrow as pa
-
-        batches = operation.complete()
+        # A query has only its columns here, and its plan in the operation.
+        self._batches = operation.complete()
         status = operation.status
         names = [column.get("name", "") for column in status.get("columns", [])]
         self._session = session
@@ -57,9 +56,14 @@ class Result:
         ]
         #: The job that an INSERT has started.
         self.job: Job | None = Job(session, status["jobId"]) if self.kind == "job" else None
-        # A query has only its columns here, and its plan in the operation.
-        self._rows = pa.Table.from_batches(batches) if batches else pa.table({"job id": [self.job.id]} if self.job else {"result": ["OK"]})
         self._planned = operation if self.kind == "query" else None
+
+    @property
+    def _rows(self) -> pa.Table:
+        import pyarrow as pa
+
+        # Not built in advance, because `pa.table` imports pandas.
+        return pa.Table.from_batches(self._batches) if self._batches else pa.table({"job id": [self.job.id]} if self.job else {"result": ["OK"]})
 
     @property
     def schema(self) -> pa.Schema:

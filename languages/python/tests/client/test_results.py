@@ -3,6 +3,8 @@
 import collections
 import datetime as dt
 import random
+import subprocess
+import sys
 from concurrent.futures import ThreadPoolExecutor
 from decimal import Decimal
 
@@ -59,8 +61,13 @@ def test_a_query_keeps_its_plan_while_its_result_exists(session):
     assert (rows(first), rows(later[0]), rows(later[-1]), rows(first)) == ([(1,)], [(2,)], [(111,)], [(1,)])
 
 
+def test_statements_do_not_pay_for_importing_pandas():
+    program = "import sys, weir; next(weir.connect().sql(\"SET 'pipeline.name' = 'x'; SELECT 1\").changes()); sys.exit('pandas' in sys.modules)"
+    subprocess.run([sys.executable, "-c", program], check=True, timeout=60)
+
+
 def test_a_result_of_many_pages_is_complete(session):
-    table = pa.table({"n": range(100_000), "s": [f"{n:040}" for n in range(100_000)]})
+    table = pa.table({"n": range(100_000), "s": [f"{n:0200}" for n in range(100_000)]})
     session.register_table("t", table)
     assert session.sql("SELECT * FROM t").to_arrow() == table
 

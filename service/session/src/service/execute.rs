@@ -151,6 +151,9 @@ impl Execution {
         if !folds {
             query.row_limit = query.row_limit.into_iter().chain(run.limit).min();
         }
+        if run.final_rows {
+            self.operation.use_bulk_pages();
+        }
         let delivery = Delivery {
             table: table.transpose()?,
             timeout: run.timeout_ms.map(Duration::from_millis),

@@ -118,6 +118,10 @@ impl Operation {
         });
     }
 
+    pub fn use_bulk_pages(&self) {
+        self.while_active(|shared| shared.pages.is_bulk = true);
+    }
+
     /// Waits until the client has made room for more rows.
     pub async fn room(&self) {
         self.until(|shared| shared.pages.has_room()).await;

@@ -7,6 +7,8 @@ use weir_dataflow::Batch;
 
 /// Of a page, and of the rows that wait for the next one.
 const BYTES: usize = 1 << 20;
+/// The same, for a client that only collects the rows, and gains from fewer calls.
+const BULK_BYTES: usize = 8 << 20;
 /// What an array costs apart from its values.
 const ARRAY_BYTES: usize = 256;
 
@@ -37,6 +39,7 @@ impl Chunk {
 
 #[derive(Default)]
 pub struct Pages {
+    pub is_bulk: bool,
     token: u64,
     /// The page of `token`, once it has been requested.
     page: Option<Vec<Chunk>>,
@@ -70,7 +73,11 @@ impl Pages {
     }
 
     pub fn has_room(&self) -> bool {
-        self.waiting_bytes < BYTES
+        self.waiting_bytes < self.bytes_max()
+    }
+
+    fn bytes_max(&self) -> usize {
+        if self.is_bulk { BULK_BYTES } else { BYTES }
     }
 
     pub fn bytes(&self) -> usize {
@@ -109,10 +116,10 @@ impl Pages {
     fn take(&mut self, mut rows_left: usize) -> Vec<Chunk> {
         let mut page = Vec::new();
         while rows_left > 0
-            && self.page_bytes < BYTES
+            && self.page_bytes < self.bytes_max()
             && let Some(mut chunk) = self.waiting.pop_front()
         {
-            let fitting = (BYTES - self.page_bytes).div_ceil(chunk.row_bytes);
+            let fitting = (self.bytes_max() - self.page_bytes).div_ceil(chunk.row_bytes);
             let (taken, rows) = (fitting.min(rows_left), chunk.batch.num_rows());
             if taken < rows {
                 self.waiting.push_front(chunk.slice(taken, rows - taken));
