@@ -280,7 +280,7 @@ async fn a_job_beyond_the_quota_of_its_profile_is_refused() {
 #[tokio::test(flavor = "multi_thread")]
 async fn several_job_managers_need_shared_storage() {
     let directory = tempfile::tempdir().unwrap();
-    let peers = [(); 2].map(|()| std::net::TcpListener::bind("127.0.0.1:0").unwrap());
+    let peers = [(); 3].map(|()| std::net::TcpListener::bind("127.0.0.1:0").unwrap());
     let peers = peers.map(|socket| socket.local_addr().unwrap().to_string());
     let mut handles = Vec::new();
     for (id, address) in (1..).zip(&peers) {
