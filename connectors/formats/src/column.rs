@@ -114,17 +114,6 @@ pub struct Column {
     pub values: Values,
     /// A VARIANT, whose values are rows with the JSON text as their only field.
     is_variant: bool,
-    /// See [`second_digits`].
-    pub(crate) second_digits: u8,
-}
-
-/// The digits of a second's fraction that a field keeps; 0 unless it is a time or timestamp.
-pub(crate) fn second_digits(field: &Field) -> u8 {
-    match LogicalType::from_field(field) {
-        Some(LogicalType::Time(precision)) => precision.min(3),
-        Some(LogicalType::Timestamp(precision) | LogicalType::TimestampLtz(precision)) => precision,
-        _ => 0,
-    }
 }
 
 impl Column {
@@ -172,7 +161,6 @@ impl Column {
             nulls: NullBufferBuilder::new(1024),
             values,
             is_variant: variant::is_variant(field.data_type()),
-            second_digits: second_digits(field),
         })
     }
 

@@ -24,7 +24,6 @@ use self::future_rows::FutureRows;
 use self::quiet::QuietClock;
 use self::stored_watermark::StoredWatermark;
 use crate::calc::{SourceFinish, SourceSteps};
-use crate::declared_precision::DeclaredPrecision;
 use crate::failed_rows::FailedRows;
 use crate::key_changes::KeyChanges;
 use crate::python::SourceCalls;
@@ -47,7 +46,6 @@ pub struct SourceOperator {
     spec: v1::Source,
     reader: Box<dyn SourceReader>,
     python: SourceCalls,
-    precision: DeclaredPrecision,
     key_changes: KeyChanges,
     projector: Option<Projector>,
     finish: SourceFinish,
@@ -112,7 +110,6 @@ impl SourceOperator {
             spec,
             reader,
             python: SourceCalls::default(),
-            precision: DeclaredPrecision::default(),
             key_changes: KeyChanges::default(),
             projector: None,
             finish: SourceFinish::default(),
@@ -155,8 +152,6 @@ impl SourceOperator {
         let read = decode_schema(self.spec.projection_input())?;
         let steps = SourceSteps::new(&self.spec, &read, context)?;
         self.failed = FailedRows::new(&context.info);
-        let delivered = decode_schema(&self.spec.read_schema)?;
-        self.precision = DeclaredPrecision::new(&self.spec, &delivered);
         self.key_changes = KeyChanges::new(&self.spec, &read)?;
         self.projector = steps.projector;
         self.watermark_expr = steps.watermark;
@@ -212,8 +207,7 @@ impl SourceOperator {
             SourceEvent::Batch { split, batch } => {
                 self.read.rows += batch.num_rows() as u64;
                 self.read.bytes += batch.memory_bytes() as u64;
-                let rows = self.precision.apply(batch.data().clone())?;
-                let batch = self.key_changes.split(batch.with_data(rows)?)?;
+                let batch = self.key_changes.split(batch)?;
                 if let Some((split, batch)) = self.python.submit(split, batch)? {
                     self.emit(split, &batch, out, now_ms)?;
                 }

@@ -197,8 +197,8 @@ impl Rules {
 
     fn values(self, array: &ArrayRef, wanted: &Field) -> Result<ArrayRef, Misfit> {
         let (from, to) = (array.data_type(), wanted.data_type());
-        // Nested values that are read may still have duplicate map keys, and times more digits than are declared.
-        if from == to && (self.purpose == Purpose::Write || !(to.is_nested() || to.is_temporal())) {
+        // Nested values that are read may still have duplicate map keys.
+        if from == to && (self.purpose == Purpose::Write || !to.is_nested()) {
             return Ok(Arc::clone(array));
         }
         if array.logical_null_count() == array.len() {
@@ -217,8 +217,7 @@ impl Rules {
                 DataType::List(_),
             ) => self.values(&cast(array, &DataType::List(Arc::clone(element)))?, wanted),
             (DataType::Map(..), DataType::Map(entries, _)) => self.map(array.as_map(), entries),
-            _ => scalar::convert(array, wanted, self)
-                .map_err(|failure| failure.explain(from, wanted)),
+            _ => scalar::convert(array, to, self).map_err(|failure| failure.explain(from, wanted)),
         }
     }
 

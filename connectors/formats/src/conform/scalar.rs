@@ -12,7 +12,6 @@ use arrow::error::ArrowError;
 use weir_common::convert::{self, Rounding};
 
 use super::{Misfit, Rules, name_of, type_name};
-use crate::column::second_digits;
 use crate::parse;
 use crate::scalar::{Tolerance, is_finer};
 
@@ -23,7 +22,7 @@ pub(super) enum Failure {
     Unit,
     /// A value does not convert without loss.
     Value,
-    /// A time has more fractional digits than the column.
+    /// A time has more fractional digits than the unit.
     Fraction,
     /// A timestamp is outside the range of the unit.
     Range(TimeUnit),
@@ -67,24 +66,23 @@ impl Failure {
 
 type Converted = Result<ArrayRef, Failure>;
 
-pub(super) fn convert(array: &ArrayRef, wanted: &Field, rules: Rules) -> Converted {
-    let converted = by_types(array, wanted.data_type(), rules)?;
-    if rules.is_lossless() && has_cut_fractions(array, wanted)? {
+pub(super) fn convert(array: &ArrayRef, to: &DataType, rules: Rules) -> Converted {
+    let converted = by_types(array, to, rules)?;
+    if rules.is_lossless() && has_cut_fractions(array, to)? {
         return Err(Failure::Fraction);
     }
     Ok(converted)
 }
 
-/// Whether a time or timestamp in `array` is finer than the precision of `wanted`.
-fn has_cut_fractions(array: &ArrayRef, wanted: &Field) -> Result<bool, Failure> {
+/// Whether a time or timestamp in `array` is finer than the unit of `to`.
+fn has_cut_fractions(array: &ArrayRef, to: &DataType) -> Result<bool, Failure> {
     use DataType::{Time32, Time64, Timestamp, Utf8};
-    if !matches!(wanted.data_type(), Timestamp(..) | Time32(_)) {
+    let (Timestamp(unit, _) | Time32(unit) | Time64(unit)) = to else {
         return Ok(false);
-    }
-    let digits = second_digits(wanted);
+    };
     match array.data_type() {
         Timestamp(from, _) | Time32(from) | Time64(from) => {
-            let step = (per_second(*from) / 10_i64.pow(digits.into())).max(1);
+            let step = (per_second(*from) / per_second(*unit)).max(1);
             let counts = cast(&count(array)?, &DataType::Int64)?;
             let mut counts = counts.as_primitive::<Int64Type>().iter().flatten();
             Ok(counts.any(|count| count % step != 0))
@@ -92,7 +90,7 @@ fn has_cut_fractions(array: &ArrayRef, wanted: &Field) -> Result<bool, Failure> 
         from if from.is_string() => {
             let texts = cast(array, &Utf8)?;
             let mut texts = texts.as_string::<i32>().iter().flatten();
-            Ok(texts.any(|text| is_finer(text, digits)))
+            Ok(texts.any(|text| is_finer(text, *unit)))
         }
         _ => Ok(false),
     }

@@ -193,7 +193,6 @@ fn an_exact_name_wins_over_one_in_another_case() {
 #[test]
 fn lossless_rules_refuse_only_values_that_would_change() {
     let time = |value| -> ArrayRef { Arc::new(Time64MicrosecondArray::from(vec![value])) };
-    let millis = |value| -> ArrayRef { Arc::new(TimestampMillisecondArray::from(vec![value])) };
     let rules = Rules {
         purpose: Purpose::ReadAvro,
         tolerance: Tolerance::Nothing,
@@ -201,7 +200,6 @@ fn lossless_rules_refuse_only_values_that_would_change() {
     for (kept, changed, to) in [
         (micros(-2_000), micros(-1_500), LogicalType::Timestamp(3)),
         (time(2_000), time(2_001), LogicalType::Time(3)),
-        (millis(2_000), millis(2_500), LogicalType::Timestamp(0)),
         (
             text("2026-01-01 10:00:00.123000"),
             text("2026-01-01 10:00:00.1234"),

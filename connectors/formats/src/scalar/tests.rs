@@ -85,22 +85,6 @@ fn other_spellings_lose_nothing() {
 }
 
 #[test]
-fn lossless_refuses_digits_beyond_the_declared_precision() {
-    for (column, value) in [
-        (Time(0), r#""10:00:00.5""#),
-        (Timestamp(1), r#""2026-01-01 10:00:00.55""#),
-    ] {
-        for format in FORMATS {
-            let error = read(format, &[LOSSLESS], &column, value);
-            assert!(
-                error.contains("raise the column's precision"),
-                "{format} {value}: {error}"
-            );
-        }
-    }
-}
-
-#[test]
 fn rounding_is_refused_only_on_request() {
     for (column, value, expected, cause) in [
         (Int, r#""007""#, "7", "leading zero"),

@@ -23,7 +23,6 @@ use weir_proto::v1;
 use weir_proto::v1::JoinKind;
 
 use crate::calc::{decode, decode_projection, expression_error};
-use crate::declared_precision::DeclaredPrecision;
 use crate::failed_rows::FailedRows;
 use crate::input::indexes;
 use crate::join::probe::take_all;
@@ -42,7 +41,6 @@ pub struct LookupJoinOperator {
 struct Open {
     left_keys: KeyEncoder,
     /// What is done to found rows before they are joined.
-    precision: DeclaredPrecision,
     projector: Option<Projector>,
     filter: Option<Arc<dyn PhysicalExpr>>,
     condition: Option<Arc<dyn PhysicalExpr>>,
@@ -106,7 +104,6 @@ impl Operator for LookupJoinOperator {
         }
         self.open = Some(Open {
             left_keys,
-            precision: DeclaredPrecision::new(&table, &read),
             projector,
             filter: filter.map(|expr| decode(expr, &found)).transpose()?,
             condition: condition.map(|expr| decode(expr, &joined)).transpose()?,
@@ -231,7 +228,6 @@ impl Open {
         keys: &[u32],
         mut rows: RecordBatch,
     ) -> weir_expr::Result<(Vec<u32>, RecordBatch)> {
-        rows = self.precision.apply(rows)?;
         if let Some(projector) = &self.projector {
             rows = projector.apply(&rows)?;
         }
