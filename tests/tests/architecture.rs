@@ -316,12 +316,12 @@ fn an_edit_to_a_connector_recompiles_neither_the_planner_nor_a_manager() {
 /// The files that may compare a version with anything but the newest one, by the beginning of their paths.
 const VERSION_CHECKS: [&str; 6] = [
     "engine/upgrade/",
+    "engine/edits/src/upgrade.rs",
     "jobmanager/src/raft/meta/",
     // For rolling upgrades: these raise the cluster version, and keep a job on the task managers that can run it.
     "jobmanager/src/raft/upgrade.rs",
     "jobmanager/src/raft/driver.rs",
     "jobmanager/src/cluster/members/slots.rs",
-    "engine/edits/src/backfill/assemble.rs",
 ];
 
 fn tests_a_version(line: &str) -> bool {

@@ -12,6 +12,7 @@ use weir_proto::v1::operator::Kind;
 use crate::flow::Flow;
 use crate::identity;
 use crate::parameters::Recorder;
+use crate::upgrade::has_definitions;
 
 /// Describes every operator of a graph that can have state, in the graph's order.
 ///
@@ -85,11 +86,13 @@ fn describe_stages(
                 .added_accumulators
                 .clone_from(&stage.operator.added_accumulators);
             description.definitions = identity::by_label(stage);
-            let mut definition = identity::definition(stage, &flow)?;
-            if let Some(recorder) = &mut recorder {
-                recorder.record(stage, &flow, &mut definition)?;
+            if has_definitions(graph) {
+                let mut definition = identity::definition(stage, &flow)?;
+                if let Some(recorder) = &mut recorder {
+                    recorder.record(stage, &flow, &mut definition)?;
+                }
+                description.definition = Some(definition);
             }
-            description.definition = Some(definition);
             by_index.insert(stage.index, description);
         }
         Ok(())

@@ -2,7 +2,6 @@
 
 use weir_common::problem::{Action, Remedy};
 use weir_common::settings::{CDC_EVENTS_DUPLICATE, NON_DETERMINISTIC_UPDATES, RUNTIME_MODE};
-use weir_connectors_api::ConnectorRegistry;
 use weir_dataflow::schema::decode_schema;
 use weir_layout::compare::Refusal;
 use weir_layout::describe::find;
@@ -10,29 +9,30 @@ use weir_layout::tables::BATCH_DETAIL;
 use weir_proto::v1::operator::Kind;
 use weir_proto::v1::{self, BatchPlan};
 
-use crate::describe::describe;
 use crate::matching::Matching;
 
-/// Adds the parameters that a snapshot of Weir 0.2.0 lacks. `writer` is the plan of the job that took it.
-///
-/// # Errors
-/// If the graph is malformed.
-pub fn add_parameters(
-    manifest: &mut v1::Manifest,
-    writer: &v1::JobGraph,
-    connectors: ConnectorRegistry,
-) -> weir_dataflow::Result<()> {
-    let complete = describe(writer, connectors)?;
+/// Whether the snapshots of a graph get definitions. Those of version 1 would differ from the ones of its unchanged script, because it
+/// does not tell `MATCH_ROWTIME()` from the last time of a match, for example.
+pub(crate) fn has_definitions(graph: &v1::JobGraph) -> bool {
+    graph.format_version >= 2
+}
+
+/// During a rolling upgrade, a replay runs on the task managers that can run both of its plans.
+pub(crate) fn version_of_replay(new: &v1::JobGraph, previous: &v1::JobGraph) -> u32 {
+    new.format_version.max(previous.format_version)
+}
+
+/// Adds the parameters that a snapshot of Weir 0.2.0 lacks. `complete` describes the plan of the job that took it.
+pub fn add_parameters(manifest: &mut v1::Manifest, complete: &[v1::OperatorDescription]) {
     for description in &mut manifest.descriptions {
         let known =
-            find(&complete, &description.operator_uid).and_then(|known| known.definition.as_ref());
+            find(complete, &description.operator_uid).and_then(|known| known.definition.as_ref());
         if let (Some(definition), Some(known)) = (&mut description.definition, known)
             && definition.parameters.is_none()
         {
             definition.clone_from(known);
         }
     }
-    Ok(())
 }
 
 /// Whether [`add_parameters`] has anything to add.

@@ -52,11 +52,14 @@ pub(crate) async fn manifest(
     manifest: &mut v1::Manifest,
 ) -> Result<()> {
     if lacks_parameters(manifest)
-        && let Some(version) = record.version(writer).filter(|version| version.is_planned())
+        && let Some(version) = record
+            .version(writer)
+            .filter(|version| version.is_planned())
     {
         let plan = context.load_plan(record, version).await?;
-        add_parameters(manifest, &plan, context.connectors)
+        let complete = weir_edits::describe(&plan, context.connectors)
             .map_err(|error| Error::undescribed(writer, &error))?;
+        add_parameters(manifest, &complete);
     }
     Ok(())
 }

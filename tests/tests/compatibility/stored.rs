@@ -98,7 +98,8 @@ fn every_plan_gets_the_current_form_and_the_properties_that_the_planner_records(
             }
         }
     }
-    assert!(compared >= 20, "{compared}");
+    // Most scripts have got other plans since.
+    assert!(compared >= 10, "{compared}");
 }
 
 #[test]
@@ -116,7 +117,7 @@ fn every_savepoint_fits_its_plan_and_its_script_unless_the_refusal_names_the_pla
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
-/// The job of a stored plan now writes descriptions that its release did not.
+/// The job of a stored plan now writes other descriptions than its release did.
 #[test]
 fn the_next_savepoint_of_a_stored_plan_fits_the_script_too() {
     let mut failures = Vec::new();

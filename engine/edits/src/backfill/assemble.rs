@@ -19,6 +19,7 @@ use crate::backfill::error::Result;
 use crate::backfill::plan::{Plan, Vertices, previous_uid};
 use crate::backfill::sinks::{Route, Writer, widens};
 use crate::fit::REPLAY_UID_PREFIX;
+use crate::upgrade::version_of_replay;
 
 /// Bounds the work that a failure repeats.
 const CHECKPOINT_INTERVAL_MS: u64 = 30_000;
@@ -99,8 +100,7 @@ pub fn graph(
     }
     let plan = request.new.clone();
     Ok(v1::JobGraph {
-        // During a rolling upgrade, it runs on the task managers that can run both plans.
-        format_version: plan.format_version.max(request.previous.format_version),
+        format_version: version_of_replay(&plan, request.previous),
         name: format!("{}{REPLAY_NAME_SUFFIX}", plan.name),
         vertices: builder.vertices,
         edges: builder.edges,

@@ -420,23 +420,33 @@ async fn an_unchanged_script_keeps_the_plan_of_an_earlier_release_while_its_job_
 
 #[tokio::test]
 async fn a_batch_script_gets_the_operators_whose_state_it_starts_from() {
-    let batch = |query: &str| {
-        let text = script(query).replace(", 'source.monitor-interval' = '1 s'", "");
-        let code = format!("SET 'execution.runtime-mode' = 'batch'; {text}");
-        edited(request(query), |request| request.code = code.into_bytes())
+    let text = script(COUNT).replace(", 'source.monitor-interval' = '1 s'", "");
+    let text = format!("SET 'execution.runtime-mode' = 'batch'; {text}");
+    let batch = |kind: Kind| {
+        edited(request(COUNT), |request| {
+            request.code = text.clone().into_bytes();
+            request.restore = Some(restore(kind, ""));
+        })
     };
-    // The operators of a streaming job update their results, like those of an earlier release's batch job.
-    let ranked =
-        "SELECT CAST(n AS INT), COUNT(*) FROM (SELECT COUNT(*) AS n FROM t GROUP BY a) GROUP BY n";
-    let mut service = Service::running(ranked).await;
-    service.deploy(batch(ranked)).await;
-    assert_eq!(service.plan().await.batch_plan(), v1::BatchPlan::Updating);
-
-    let fresh = edited(batch(COUNT), |request| {
-        request.restore = Some(restore(Kind::None, ""))
-    });
-    service.deploy(fresh).await;
+    let mut service = Service::running(COUNT).await;
+    service.deploy(batch(Kind::None)).await;
     assert_eq!(service.plan().await.batch_plan(), v1::BatchPlan::Final);
+
+    let environment = weir_sql::Environment {
+        batch_plan: v1::BatchPlan::Updating,
+        ..Default::default()
+    };
+    let defaults = weir_sql::SessionDefaults::new(super::CONNECTORS);
+    let mut updating = weir_sql::plan_script_in(&text, defaults, environment).unwrap();
+    let graph = v1::JobGraph {
+        vertices: std::mem::take(&mut updating[0].vertices),
+        edges: std::mem::take(&mut updating[0].edges),
+        batch_plan: updating[0].batch_plan,
+        ..service.plan().await
+    };
+    Arc::make_mut(service.job.as_mut().unwrap()).graph = Some(graph);
+    service.deploy(batch(Kind::Latest)).await;
+    assert_eq!(service.plan().await.batch_plan(), v1::BatchPlan::Updating);
 }
 
 #[tokio::test]
