@@ -67,8 +67,12 @@ pub(super) fn of_file(
              it as UTF-8, or set '{OPTION}' = 'UTF-16LE' or 'UTF-16BE', or 'UTF-8' if they are data"
         ));
     }
-    let has_no_ascii = || !encoding.decode(head).0.bytes().any(|byte| byte.is_ascii());
-    if is_utf16(encoding) && declared == Some(encoding) && head.contains(&b'\n') && has_no_ascii() {
+    let is_misread = || {
+        let text = encoding.decode(head).0;
+        // In the wrong byte order, a line feed becomes this unassigned character.
+        text.contains('\u{a00}') || !text.bytes().any(|byte| byte.is_ascii())
+    };
+    if is_utf16(encoding) && declared == Some(encoding) && head.contains(&b'\n') && is_misread() {
         return Err(format!(
             "'{OPTION}' is '{}', but the file is not in that charset; change or remove the option",
             encoding.name()

@@ -177,6 +177,8 @@ fn ambiguous_files_fail_even_if_parse_errors_are_ignored() {
         &[CSV, LENIENT, wide],
         &["is not in that charset"],
     );
+    let swapped = Vec::from_iter("1,一\n".encode_utf16().flat_map(u16::to_be_bytes));
+    refuses(&swapped, &[CSV, LENIENT, wide], &["is not in that charset"]);
     let lenient = [JSON, ("json.ignore-parse-errors", "true")];
     refuses(b"{\"name\":\"\xfc\"}\n", &lenient, &["'source.charset'"]);
     let unclosed = b"{\n\"id\":1\n}\n{\n\"id\":2\n{\n\"id\":3\n}\n";

@@ -192,7 +192,7 @@ pub static CANAL: Dialect = Dialect {
         ("ALTER", Operation::Alter),
         ("CINDEX", Operation::Skip),
         ("DINDEX", Operation::Skip),
-        ("QUERY", Operation::Skip),
+        ("QUERY", Operation::Alter),
         ("GTID", Operation::Skip),
         ("XACOMMIT", Operation::Skip),
         ("MHEARTBEAT", Operation::Skip),

@@ -8,7 +8,7 @@ use fancy_regex::Regex;
 use weir_connectors_api::OptionReader;
 use weir_dataflow::Result;
 
-use super::statement::words;
+use super::statement::names;
 use crate::json::{JsonDecoder, JsonOptions};
 use crate::{DecodeError, Decoded, Decoder};
 
@@ -59,10 +59,10 @@ impl TableFilter {
                 .filter(|operation| OF_SEVERAL_TABLES.contains(operation))
                 .and_then(|_| text(STATEMENT, event));
             for (field, pattern) in &self.0 {
-                let mut names = text(field, event)
+                let mut named = text(field, event)
                     .into_iter()
-                    .chain(statement.into_iter().flat_map(words));
-                let is_match = names.try_fold(false, |found, name| {
+                    .chain(statement.into_iter().flat_map(names));
+                let is_match = named.try_fold(false, |found, name| {
                     pattern.is_match(name).map(|is_match| found || is_match)
                 });
                 *is_included &= is_match.map_err(|error| DecodeError {
