@@ -12,7 +12,7 @@ role() {
   export AWS_ACCESS_KEY_ID=test AWS_SECRET_ACCESS_KEY=test AWS_CONFIG_FILE=/dev/null AWS_SHARED_CREDENTIALS_FILE=/dev/null
   export AWS_ENDPOINT_URL=http://127.0.0.1:1 AWS_EC2_METADATA_SERVICE_ENDPOINT=http://127.0.0.1:1
   export https_proxy=http://127.0.0.1:1 HTTPS_PROXY=http://127.0.0.1:1 no_proxy=localhost,127.0.0.1 NO_PROXY=localhost,127.0.0.1
-  exec "$CLUSTER_BINARY" "$1" --log warn --conf "$1.data_dir=$DATA/$1" "${@:2}"
+  exec "$CLUSTER_BINARY" cluster "$1" --log warn --conf "$1.data_dir=$DATA/$1" "${@:2}"
 }
 svc_run() {
   trap 'kill -9 $(jobs -p) 2>/dev/null' EXIT
