@@ -8,7 +8,6 @@ mod accumulator;
 mod backlog;
 mod codec;
 mod conform;
-mod declared_precision;
 mod every_change;
 mod failed_rows;
 #[cfg(test)]
