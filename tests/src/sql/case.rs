@@ -31,7 +31,7 @@ impl Case {
     /// Whether it is a query that needs only temporary tables and views. The full tier stores those of `== statements` in a catalog.
     pub fn is_query(&self) -> bool {
         let starts = ["SELECT", "WITH", "VALUES", "("];
-        let creates = ["CREATE VIEW ", "CREATE TABLE ", "CREATE TEMPORARY "];
+        let creates = ["CREATE VIEW ", "CREATE TABLE "];
         let mut statements = self
             .statements
             .split(';')
