@@ -1,10 +1,11 @@
 # shellcheck shell=bash
 # Chooses the long tests of `make test-full`. Sourced by test.sh, never run.
 
-# One long test of each guarantee in CONTRIBUTING.md. They run every time. Eviction has `sql::evicting`, which the full tier lengthens.
+# One long test of each guarantee in CONTRIBUTING.md. They run every time.
 GUARANTEES='test(/^sql::nexmark_cluster::/)
   | test(=hosted::cluster::exactly_once::output_is_exact_through_kills_rescales_and_an_upgrade)
   | test(=service::failover::every_operation_survives_the_death_of_the_leader)
+  | test(=sql::evicting::joins)
   | test(=memory::nexmark::several_jobs_share_a_small_budget)
   | test(=compatibility::application_kinds::a_jar_changes_versions)'
 ROTATIONS=5
