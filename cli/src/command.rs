@@ -128,7 +128,7 @@ impl Cli {
             .try_get_matches()
             .or_else(|_| help::command().try_get_matches());
         let cli = matches.and_then(|mut matches| Self::from_arg_matches_mut(&mut matches));
-        cli.unwrap_or_else(|error| help::with_group_hint(error).exit())
+        cli.unwrap_or_else(|error| help::with_group_hint(error, std::env::args_os()).exit())
     }
 
     pub fn load_config(&self) -> anyhow::Result<Config> {

@@ -1,5 +1,7 @@
 //! The help: commands in groups, and examples. clap has no headings for subcommands.
 
+use std::ffi::OsString;
+
 use clap::builder::{StyledStr, Styles};
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Command, CommandFactory as _, Subcommand as _};
@@ -186,8 +188,15 @@ fn with_examples(command: Command, path: &str) -> Command {
 }
 
 /// Points from `weir deploy` to `weir app deploy`, and likewise to the commands of the other groups.
-pub fn with_group_hint(mut error: clap::Error) -> clap::Error {
+pub fn with_group_hint(
+    mut error: clap::Error,
+    arguments: impl IntoIterator<Item = impl Into<OsString> + Clone>,
+) -> clap::Error {
+    let lenient = Cli::command().ignore_errors(true);
     if error.kind() == ErrorKind::InvalidSubcommand
+        && lenient
+            .try_get_matches_from(arguments)
+            .is_ok_and(|matches| matches.subcommand().is_none())
         && let Some(ContextValue::String(name)) = error.get(ContextKind::InvalidSubcommand)
     {
         let groups = [
@@ -238,11 +247,22 @@ mod tests {
             ("taskmanager", &["cluster"]),
         ] {
             let error = command().try_get_matches_from(["weir", name]).unwrap_err();
-            let text = with_group_hint(error).to_string();
+            let text = with_group_hint(error, ["weir", name]).to_string();
             for group in groups {
                 assert!(text.contains(&format!("'weir {group} {name}'")), "{text}");
             }
         }
+    }
+
+    #[test]
+    fn an_unknown_command_of_a_group_does_not_point_to_another_group() {
+        let arguments = ["weir", "app", "cancel"];
+        let error = command().try_get_matches_from(arguments).unwrap_err();
+        let text = with_group_hint(error, arguments).to_string();
+        assert!(
+            text.contains("'cancel-backfill'") && !text.contains("weir job"),
+            "{text}"
+        );
     }
 
     #[test]

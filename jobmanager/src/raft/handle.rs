@@ -86,6 +86,10 @@ pub struct RaftHandle {
 impl RaftHandle {
     /// Replicates a command and gives its result when it is applied here.
     pub async fn propose(&self, mut command: v1::MetaCommand) -> Result<Outcome, ProposeError> {
+        // Only a leader's state is sure to have a version at which it can write.
+        if !self.status.borrow().leading {
+            return Err(ProposeError::NotLeader);
+        }
         let stamped = self.view.read().stamp(&mut command);
         stamped.map_err(|error| Refusal(error.to_string()))?;
         let command = command.encode_to_vec();

@@ -307,8 +307,8 @@ fn a_preview_reads_the_shared_catalog_on_request() {
 #[test]
 fn an_application_runs_locally_with_its_properties() {
     for line in [
-        "run --local app.yaml",
-        "run --local app.sql --properties groups.json",
+        "job run --local app.yaml",
+        "job run --local app.sql --properties groups.json",
         "sql app.sql --property input.path=orders.csv",
     ] {
         let project = Project::new(&[]);
@@ -334,8 +334,8 @@ fn short_local_jobs_warn_of_row_problems() {
     project.write("orders.csv", "1,2,a\n1,bad,b\n");
     for line in [
         "app preview app.yaml --duration 60s",
-        "run --local app.yaml",
-        "run --local app.sql",
+        "job run --local app.yaml",
+        "job run --local app.sql",
     ] {
         let result = project.run(line);
         assert!(

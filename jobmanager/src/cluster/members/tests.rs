@@ -42,7 +42,7 @@ fn a_task_manager_gets_work_only_after_the_leader_has_reached_it() {
 fn job(id: &str) -> Applicant<'_> {
     Applicant {
         id,
-        graph_version: 1,
+        graph_version: 0,
         adapts_down_to: None,
     }
 }
