@@ -201,6 +201,7 @@ def test_create_function_imports_from_python_files(session, tmp_path):
         session.sql("DROP FUNCTION sq; SELECT sq(1)")
 
 
+@pytest.mark.long
 def test_the_examples_of_the_manual():
     blocks = re.findall(r"```python\n(.*?)```", (REPOSITORY / "docs/python/sql.md").read_text(), re.DOTALL)
     names = {"__name__": "__main__"}

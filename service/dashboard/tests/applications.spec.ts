@@ -97,7 +97,7 @@ test("the log omits routine checkpoints", { tag: "@long" }, async ({ page, weir 
   await expect(page.getByRole("log")).not.toContainText("checkpoint is complete");
 });
 
-test("rescales, stops, starts and deletes", async ({ page, weir, expectedFailures }) => {
+test("rescales, stops, starts and deletes", { tag: "@long" }, async ({ page, weir, expectedFailures }) => {
   await weir.deploy("clicks", countingScript("clicks"), { checkpoints: { intervalMs: 500 } });
   await page.goto("/ui/applications/clicks/snapshots");
   await button(page, "Rescale").click();

@@ -39,7 +39,7 @@ test(
   },
 );
 
-test("samples a sink's rows and queries the state", async ({ page, weir }) => {
+test("samples a sink's rows and queries the state", { tag: "@long" }, async ({ page, weir }) => {
   const name = "inspected";
   await weir.deploy(name, countingScript(name).replace("'5'", "'50'"));
   const { application } = await weir.rpc("ApplicationService/GetApplication", { name });

@@ -84,6 +84,7 @@ except KeyboardInterrupt:
         eventually("the job is cancelled", lambda: state(remote, job.job_id) == "CANCELED")
 
 
+@pytest.mark.long_variations
 @pytest.mark.parametrize("embedded", [True, False])
 def test_the_session_ends_with_a_killed_parent_despite_a_fork(service, remote, embedded):
     program = """

@@ -10,7 +10,8 @@ from support import REPOSITORY
 EXAMPLE = re.compile(r"^```python\n(.*?)^```\n(?:\nOutput:\n```text\n(.*?)^```)?", re.MULTILINE | re.DOTALL)
 
 
-@pytest.mark.parametrize("page", ["README.md", "docs/python/README.md", "docs/python/client.md"])
+@pytest.mark.long_variations
+@pytest.mark.parametrize("page", ["docs/python/client.md", "README.md", "docs/python/README.md"])
 def test_the_examples_print_their_output(page, tmp_path):
     examples = EXAMPLE.findall((REPOSITORY / page).read_text())
     program, expected = ("".join(parts) for parts in zip(*examples, strict=True))

@@ -30,6 +30,7 @@ def project(tmp_path):
     return tmp_path
 
 
+@pytest.mark.long
 def test_a_difference_fails_with_its_rows(project):
     with pytest.raises(AssertionError, match=r'(?s)^wrong: .*\+ {"total": 4}'):
         weir.run_tests(project / "sums.test.yaml")

@@ -108,6 +108,7 @@ def test_a_namespace_package_is_shipped(tmp_path, cell):
     assert execute(tmp_path, cell, INSERT)["functions"]["files"] == [str(tmp_path / "lib")]
 
 
+@pytest.mark.long
 def test_settings_in_a_loop_are_deployed(tmp_path):
     loop = """import weir
 for key, value in {'table.local-time-zone': 'Asia/Tokyo', 'parallelism.default': 2}.items():

@@ -137,7 +137,7 @@ GROUPED = "SELECT f(n) FROM numbers GROUP BY n"
 OUTER = "SELECT DISTINCT COALESCE(v, -1) FROM numbers LEFT JOIN LATERAL TABLE(f(n)) AS t(v) ON TRUE"
 
 
-@pytest.mark.long_variations
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("function", "query", "reason"),
     [

@@ -107,6 +107,7 @@ def test_a_function_that_cannot_be_pickled_says_what_to_do():
         serialize(udf(lambda: lock.locked(), result_type=bool, name="f"))
 
 
+@pytest.mark.long
 def test_describe_prints_json_despite_prints_and_explains_failures(tmp_path):
     (tmp_path / "mine.py").write_text("import weir\nprint('noise')\nf = weir.udf(len, result_type='INT')\ndef plain(): ...")
     (tmp_path / "broken.py").write_text("1 / 0")

@@ -34,6 +34,7 @@ def test_order_is_kept_and_watermarks_wait_for_their_rows(session):
     assert sorted(rows(windows)) == [(start, 1000) for start in range(0, 100_000, 1000)]
 
 
+@pytest.mark.long
 def test_retractions_pass_through(session):
     numbers(session, 50_000)
     session.register_function(weir.udf(lambda count: -count, result_type="BIGINT", name="negate"))
@@ -41,6 +42,7 @@ def test_retractions_pass_through(session):
     assert rows(result) == [(-50_000, 7)]
 
 
+@pytest.mark.long
 def test_a_guarded_call_sees_only_its_rows(session):
     numbers(session, 3)
     session.register_function(weir.udf(lambda n: 2 // n, result_type="BIGINT", name="divide"))
@@ -49,6 +51,7 @@ def test_a_guarded_call_sees_only_its_rows(session):
     assert rows(result) == [(-1, "x"), (2, "x"), (1, "x")]
 
 
+@pytest.mark.long
 def test_a_table_function_answers_in_parts_and_keeps_unmatched_rows(session):
     numbers(session, 5)
     session.register_function(weir.udtf(lambda n: range(10_000 * (n % 2)), result_type="INT", name="spread"))
@@ -56,6 +59,7 @@ def test_a_table_function_answers_in_parts_and_keeps_unmatched_rows(session):
     assert rows(result) == [(n, i) for n in range(5) for i in (range(10_000) if n % 2 else [None])]
 
 
+@pytest.mark.long
 def test_async_calls_overlap_up_to_their_limit_and_keep_order(session):
     numbers(session, 200)
 
@@ -98,6 +102,7 @@ def test_invalid_results_and_timeouts_name_the_function(session):
             session.sql("SELECT f(n) FROM numbers").to_arrow()
 
 
+@pytest.mark.long
 def test_a_missing_interpreter_or_package_is_explained(tmp_path, monkeypatch):
     bare = tmp_path / "python"
     bare.write_text(f'#!/bin/sh\nexec "{sys.executable}" -I -S "$@"\n')

@@ -70,6 +70,7 @@ def check(python: str | Path, is_real: bool) -> None:
     assert "'Top' is a table aggregate function (udtaf)" in output["refusal"]
 
 
+@pytest.mark.long
 def test_with_the_stand_in():
     check(sys.executable, is_real=False)
 

@@ -132,6 +132,7 @@ def test_event_time_is_exact_across_a_killed_worker_and_a_rescale(remote, tmp_pa
     assert windows == expected_windows(100 * len(windows))
 
 
+@pytest.mark.long
 def test_a_changed_function_or_shipped_file_is_refused(remote, tmp_path):
     declare(remote, tmp_path)
     feed(tmp_path / "in", range(20))

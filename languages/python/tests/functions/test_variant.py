@@ -15,7 +15,7 @@ def values(session: weir.Session, query: str) -> list[object]:
     return list(session.sql(query).to_arrow().column(0).to_pylist())
 
 
-@pytest.mark.long_variations
+@pytest.mark.long
 @pytest.mark.parametrize("mode", ["row", "arrow", "pandas"])
 def test_values_survive_a_round_trip(session: weir.Session, mode: str) -> None:
     session.register_function(weir.udf(lambda value: value, result_type="VARIANT", mode=mode), "same")

@@ -96,6 +96,7 @@ def test_mistakes_are_explained(kernel, cell, message):
     assert message in shown and "Traceback" not in shown
 
 
+@pytest.mark.long
 def test_a_redefined_function_is_used_and_the_result_is_stored(kernel):
     for factor in (2, 3):
         kernel.run(f"@weir.udf(result_type='INT')\ndef scaled(n):\n    return n * {factor}\nscaled")

@@ -193,6 +193,7 @@ def failure(service, *arguments, **environment):
     return done.stderr
 
 
+@pytest.mark.long
 def test_missing_packages_and_paths_are_explained(tmp_path, service):
     venv.create(tmp_path / "empty", symlinks=True)
     empty = f"--conf=python.executable={tmp_path}/empty/bin/python"
