@@ -384,8 +384,6 @@ async fn a_job_stops_at_a_savepoint_and_another_starts_from_it() {
     assert_eq!(running.restored_from, path);
     assert_eq!(task_manager.seen.lock().restored, [0, 3]);
 
-    // A sink whose output is known to be committed could be dropped.
-    std::fs::remove_file(Path::new(path.trim_start_matches("file://")).join("_committed")).unwrap();
     let mut other = graph(&checkpoints, 0);
     let sink = &mut other.vertices[1].chain[0];
     (sink.uid, sink.name) = ("another".to_owned(), "another".to_owned());
