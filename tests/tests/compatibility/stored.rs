@@ -1,6 +1,6 @@
 //! Opens every stored manifest and compiled plan in the test's process, and checks the savepoints against their jobs.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use weir_connectors::CONNECTORS;
 use weir_proto::v1;
@@ -40,27 +40,9 @@ fn manifest(path: &Path) -> v1::Manifest {
     decoded.unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-fn with_savepoints() -> impl Iterator<Item = (PathBuf, v1::Manifest)> {
-    sql_fixtures().into_iter().filter_map(|directory| {
-        let path = directory.join("savepoint/_metadata");
-        path.exists().then(|| (directory, manifest(&path)))
-    })
-}
-
 fn refusal(graph: &v1::JobGraph, manifest: &v1::Manifest) -> Option<String> {
     let judged = weir_edits::judge(graph, manifest.clone(), false, CONNECTORS);
     judged.err().map(|problem| problem.message)
-}
-
-/// Why today's plan of the script does not take the state, even with the setting that the refusal names.
-fn refusal_of_script(directory: &Path, manifest: &v1::Manifest) -> Option<String> {
-    let script = read(&directory.join("job.sql"));
-    let first = refusal(&plan(&script).unwrap(), manifest)?;
-    if !first.contains(NOT_NORMALIZED) {
-        return Some(first);
-    }
-    let script = format!("SET {NOT_NORMALIZED};\n{script}");
-    refusal(&plan(&script).unwrap(), manifest)
 }
 
 fn operators(graph: &v1::JobGraph) -> impl Iterator<Item = &v1::Operator> {
@@ -77,57 +59,62 @@ fn every_manifest_is_read() {
     }
 }
 
-#[test]
-fn every_plan_gets_the_current_form_and_the_properties_that_the_planner_records() {
-    let mut compared = 0;
-    for directory in sql_fixtures() {
-        let (old, place) = (compiled(&directory), directory.display());
-        let kinds = operators(&old).flat_map(|operator| &operator.kind);
-        for expr in kinds.flat_map(|kind| kind.row_expressions()) {
-            assert!(expr.expression.is_some(), "{place}: {}", expr.text);
+/// Returns whether the script still has the same plan, so that the properties could be compared.
+fn assert_current_form(old: &v1::JobGraph, new: Option<&v1::JobGraph>, directory: &Path) -> bool {
+    let place = directory.display();
+    let kinds = operators(old).flat_map(|operator| &operator.kind);
+    for expr in kinds.flat_map(|kind| kind.row_expressions()) {
+        assert!(expr.expression.is_some(), "{place}: {}", expr.text);
+    }
+    weir_job::Job::try_from(old.clone()).unwrap();
+    let same = new.filter(|new| weir_upgrade::is_same_plan(old, new));
+    for (derived, recorded) in operators(old).zip(same.into_iter().flat_map(operators)) {
+        assert_eq!(derived.properties, recorded.properties, "{place}");
+    }
+    same.is_some()
+}
+
+/// The savepoint must fit the stored plan, and the script unless the refusal names the plan. So must the next savepoint of that
+/// plan's job, which has today's descriptions.
+fn refusals(old: &v1::JobGraph, mut new: v1::JobGraph, directory: &Path) -> Vec<String> {
+    let mut stored = manifest(&directory.join("savepoint/_metadata"));
+    let of_plan = refusal(old, &stored);
+    let mut of_script = refusal(&new, &stored);
+    if of_script
+        .as_ref()
+        .is_some_and(|refusal| refusal.contains(NOT_NORMALIZED))
+    {
+        let script = read(&directory.join("job.sql"));
+        new = plan(&format!("SET {NOT_NORMALIZED};\n{script}")).unwrap();
+        of_script = refusal(&new, &stored);
+    }
+    let is_replanned = ["replanned", "changes"].contains(&name(directory.parent().unwrap()));
+    let of_script = match of_script {
+        Some(refusal) if is_replanned && refusal.contains("COMPILE PLAN") => None,
+        Some(refusal) => Some(refusal),
+        None => {
+            stored.descriptions = weir_edits::describe(old, CONNECTORS).unwrap();
+            refusal(&new, &stored).map(|refusal| format!("the next savepoint: {refusal}"))
         }
-        weir_job::Job::try_from(old.clone()).unwrap();
-        // The planner now refuses some of the scripts.
-        let Ok(new) = plan(&read(&directory.join("job.sql"))) else {
-            continue;
-        };
-        if weir_upgrade::is_same_plan(&old, &new) {
-            compared += 1;
-            for (derived, recorded) in operators(&old).zip(operators(&new)) {
-                assert_eq!(derived.properties, recorded.properties, "{place}");
-            }
+    };
+    let all = of_plan.into_iter().chain(of_script);
+    all.map(|refusal| format!("{}: {refusal}", directory.display()))
+        .collect()
+}
+
+#[test]
+fn every_plan_is_upgraded_and_every_savepoint_fits_its_plan_and_its_script() {
+    let (mut compared, mut failures) = (0, Vec::new());
+    for directory in sql_fixtures() {
+        let old = compiled(&directory);
+        // The planner now refuses some of the scripts without a savepoint.
+        let new = plan(&read(&directory.join("job.sql")));
+        compared += usize::from(assert_current_form(&old, new.as_ref().ok(), &directory));
+        if directory.join("savepoint").exists() {
+            failures.extend(refusals(&old, new.unwrap(), &directory));
         }
     }
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
     // Most scripts have got other plans since.
     assert!(compared >= 10, "{compared}");
-}
-
-#[test]
-fn every_savepoint_fits_its_plan_and_its_script_unless_the_refusal_names_the_plan() {
-    let mut failures = Vec::new();
-    for (directory, manifest) in with_savepoints() {
-        let is_replanned = ["replanned", "changes"].contains(&name(directory.parent().unwrap()));
-        let of_script = refusal_of_script(&directory, &manifest)
-            .filter(|refusal| !(is_replanned && refusal.contains("COMPILE PLAN")));
-        let refusals = refusal(&compiled(&directory), &manifest)
-            .into_iter()
-            .chain(of_script);
-        failures.extend(refusals.map(|refusal| format!("{}: {refusal}", directory.display())));
-    }
-    assert!(failures.is_empty(), "{}", failures.join("\n"));
-}
-
-/// The job of a stored plan now writes other descriptions than its release did.
-#[test]
-fn the_next_savepoint_of_a_stored_plan_fits_the_script_too() {
-    let mut failures = Vec::new();
-    for (directory, mut manifest) in with_savepoints() {
-        if refusal_of_script(&directory, &manifest).is_some() {
-            continue;
-        }
-        manifest.descriptions = weir_edits::describe(&compiled(&directory), CONNECTORS).unwrap();
-        let refusal = refusal_of_script(&directory, &manifest);
-        failures.extend(refusal.map(|refusal| format!("{}: {refusal}", directory.display())));
-    }
-    assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
