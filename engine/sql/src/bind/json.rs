@@ -44,8 +44,8 @@ pub(super) fn call(
             over_text(analyzer, list, &texts, whole)?
         }
         "JSON_EXISTS" => over_text(analyzer, list, &[("ON_ERROR", "FALSE")], whole)?,
-        "JSON_OBJECT" => object(analyzer, list, whole)?,
-        "JSON_ARRAY" => array(analyzer, list, whole)?,
+        "JSON_OBJECT" => members(analyzer, list, whole, true)?,
+        "JSON_ARRAY" => members(analyzer, list, whole, false)?,
         "JSON" => {
             return Err(SqlError::new(
                 "JSON() is allowed only as a value in JSON_OBJECT or JSON_ARRAY",
@@ -126,39 +126,27 @@ fn literal(expr: &ast::Expr) -> Option<&str> {
     }
 }
 
-fn object(
+/// The arguments of JSON_OBJECT or JSON_ARRAY.
+fn members(
     analyzer: &mut Analyzer<'_>,
     list: &FunctionArgumentList,
     whole: &ast::Expr,
+    is_object: bool,
 ) -> Result<Vec<Expr>> {
-    let mut spec = on_null(list, "NULL");
+    let mut spec = on_null(list, if is_object { "NULL" } else { "ABSENT" });
     let mut arguments = Vec::new();
     for argument in &list.args {
-        let FunctionArg::ExprNamed {
-            name: key,
-            arg: FunctionArgExpr::Expr(value),
-            ..
-        } = argument
-        else {
-            return Err(unsupported(whole));
-        };
-        arguments.push(analyzer.raw(key)?);
-        arguments.push(part(analyzer, value, &mut spec)?);
-    }
-    arguments.insert(0, text(&spec));
-    Ok(arguments)
-}
-
-fn array(
-    analyzer: &mut Analyzer<'_>,
-    list: &FunctionArgumentList,
-    whole: &ast::Expr,
-) -> Result<Vec<Expr>> {
-    let mut spec = on_null(list, "ABSENT");
-    let mut arguments = Vec::new();
-    for argument in &list.args {
-        let FunctionArg::Unnamed(FunctionArgExpr::Expr(value)) = argument else {
-            return Err(unsupported(whole));
+        let value = match argument {
+            FunctionArg::ExprNamed {
+                name: key,
+                arg: FunctionArgExpr::Expr(value),
+                ..
+            } if is_object => {
+                arguments.push(analyzer.raw(key)?);
+                value
+            }
+            FunctionArg::Unnamed(FunctionArgExpr::Expr(value)) if !is_object => value,
+            _ => return Err(unsupported(whole)),
         };
         arguments.push(part(analyzer, value, &mut spec)?);
     }

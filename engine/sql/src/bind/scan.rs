@@ -193,9 +193,15 @@ pub(crate) fn columns(context: &PlanContext<'_>, table: &Table) -> Result<Vec<Co
 }
 
 fn read_columns(table: &Table) -> Vec<(Column, Option<String>)> {
+    stored_columns(table, true)
+}
+
+/// The physical and metadata columns, each with its metadata key.
+pub(super) fn stored_columns(table: &Table, with_virtual: bool) -> Vec<(Column, Option<String>)> {
     let read = table.columns.iter().filter_map(|declared| {
         let (field, metadata) = match &declared.kind {
             ColumnKind::Physical(field) => (field, partition_key(table, &declared.name)),
+            ColumnKind::Metadata { is_virtual, .. } if *is_virtual && !with_virtual => return None,
             ColumnKind::Metadata { field, key, .. } => (field, Some(key.clone())),
             ColumnKind::Computed(_) => return None,
         };

@@ -16,13 +16,13 @@ use super::java::table;
 use super::nested_enforcer::with_nulls;
 use super::scan;
 use super::scope::Scope;
-use crate::catalog::{ColumnKind, Path, Relation, Table, iceberg};
+use crate::catalog::{Path, Relation, Table, iceberg};
 use crate::context::PlanContext;
 use crate::error::{Result, SqlError};
-use crate::rel::expr::{column, literal_expr};
+use crate::rel::expr::literal_expr;
 use crate::rel::inputs::input_ref;
 use crate::rel::sink::{SinkPlan, updating_node};
-use crate::rel::table::{connector, in_table, partition_key, read_schema};
+use crate::rel::table::{connector, in_table, read_schema};
 use crate::rel::{Column, Rel, RelOp, RelRef, error, expr_schema};
 use crate::statement::{CATALOG, DATABASE, Insert, OnConflict};
 
@@ -251,20 +251,7 @@ fn missing_window_bound(rel: &Rel) -> Option<&'static str> {
 
 /// Physical columns and metadata columns that are not VIRTUAL.
 pub(super) fn written_columns(table: &Table) -> Vec<(Column, Option<String>)> {
-    let written = table.columns.iter().filter_map(|declared| {
-        let (field, metadata) = match &declared.kind {
-            ColumnKind::Physical(field) => (field, partition_key(table, &declared.name)),
-            ColumnKind::Metadata {
-                field,
-                key,
-                is_virtual: false,
-                ..
-            } => (field, Some(key.clone())),
-            ColumnKind::Metadata { .. } | ColumnKind::Computed(_) => return None,
-        };
-        Some((column(&declared.name, field.clone()), metadata))
-    });
-    written.collect()
+    scan::stored_columns(table, false)
 }
 
 fn primary_key(
