@@ -8,6 +8,7 @@ import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import org.apache.flink.client.program.ProgramInvocationException;
 import org.apache.flink.util.ExceptionUtils;
+import weir.host.library.RuntimeLibrary;
 import weir.host.runtime.protocol.LinkErrors;
 import weir.host.runtime.protocol.Reports;
 
@@ -122,7 +123,7 @@ final class Diagnosis {
       return missing
           + "it belongs to a connector or format, which must be bundled in the jar (Maven scope"
           + " 'compile', not 'provided') in a version for Flink "
-          + FlinkLine.NAME;
+          + RuntimeLibrary.line();
     }
     if (name.startsWith("org.apache.flink.")) {
       return missing + otherVersion();
@@ -132,7 +133,7 @@ final class Diagnosis {
 
   private static String otherVersion() {
     return "the program ran on Flink %s, but may be built for another version: choose one with --flink"
-        .formatted(FlinkLine.NAME);
+        .formatted(RuntimeLibrary.line());
   }
 
   /** The frames below main() say nothing about the program. */

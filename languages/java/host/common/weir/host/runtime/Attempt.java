@@ -126,7 +126,7 @@ final class Attempt implements Runnable {
   private Set<OperatorID> restoredOperators() {
     Set<OperatorID> restored = new HashSet<>();
     for (Vertex vertex : job.vertices()) {
-      vertex.spec().operators().stream()
+      vertex.operators().stream()
           .map(AttemptSpec.Operator::id)
           .filter(id -> job.restore().of(vertex, id).isPresent())
           .forEach(restored::add);

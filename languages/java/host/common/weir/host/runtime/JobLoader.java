@@ -11,7 +11,9 @@ import org.apache.flink.runtime.execution.SuppressRestartsException;
 import org.apache.flink.runtime.executiongraph.ExecutionGraphID;
 import org.apache.flink.runtime.jobgraph.JobGraph;
 import org.apache.flink.runtime.jobgraph.JobVertex;
+import org.apache.flink.runtime.jobgraph.JobVertexID;
 import org.apache.flink.util.TemporaryClassLoaderContext;
+import weir.host.bridge.Messages.AttemptVertex;
 import weir.host.cdc.CdcMonitor;
 import weir.host.cdc.CdcSource;
 import weir.host.library.RuntimeLibrary;
@@ -34,13 +36,16 @@ final class JobLoader {
       preparePython(spec, graph, loader.asClassLoader());
     }
     List<Vertex> vertices = new ArrayList<>();
-    for (AttemptSpec.Vertex vertex : spec.vertices()) {
-      JobVertex planned = graph.findVertexByID(vertex.flinkId());
+    for (AttemptVertex vertex : spec.hostedVertices()) {
+      JobVertex planned = graph.findVertexByID(JobVertexID.fromHexString(vertex.flinkId()));
       if (planned == null) {
         throw new SuppressRestartsException(
             new IOException("The job's plan has no vertex " + vertex.flinkId()));
       }
-      vertices.add(new Vertex(planned, vertex));
+      var operators = vertex.operators().stream().map(AttemptSpec::operator).toList();
+      vertices.add(
+          new Vertex(
+              planned, vertex.id(), vertex.parallelism(), vertex.maxParallelism(), operators));
     }
     Job job =
         new Job(

@@ -30,8 +30,6 @@ import org.apache.flink.util.SerializedValue;
 /** What the client does differently for Flink 1.20. */
 @SuppressWarnings("deprecation") // Programs still use these APIs.
 final class FlinkLine {
-  static final String NAME = "1.20";
-
   private FlinkLine() {}
 
   static boolean isNonParallelSource(Function function) {

@@ -11,8 +11,6 @@ import org.apache.flink.streaming.api.functions.source.legacy.SourceFunction;
 /** What the client does differently for Flink 2.3. */
 @SuppressWarnings("deprecation") // Programs still use SourceFunction.
 final class FlinkLine {
-  static final String NAME = "2.3";
-
   private FlinkLine() {}
 
   static boolean isNonParallelSource(Function function) {

@@ -63,7 +63,7 @@ public final class Restore {
   }
 
   private void refuseKryo(Vertex vertex) throws IOException {
-    for (AttemptSpec.Operator operator : vertex.spec().operators()) {
+    for (AttemptSpec.Operator operator : vertex.operators()) {
       Optional<RestoredOperator> restored = of(vertex, operator.id());
       if (restored.isPresent() && restored.get().usesKryo()) {
         throw new SuppressRestartsException(
@@ -79,7 +79,7 @@ public final class Restore {
   /** The restored checkpoint. As in Flink, a vertex with no operator in it counts as new. */
   public Optional<Long> checkpointOf(Vertex vertex) {
     return checkpoint.filter(
-        id -> vertex.spec().operators().stream().anyMatch(op -> of(vertex, op.id()).isPresent()));
+        id -> vertex.operators().stream().anyMatch(op -> of(vertex, op.id()).isPresent()));
   }
 
   public Optional<RestoredOperator> of(Vertex vertex, OperatorID operator) {
@@ -89,7 +89,7 @@ public final class Restore {
           .findAny()
           .flatMap(savepoint::operator);
     }
-    return vertex.spec().operators().stream()
+    return vertex.operators().stream()
         .filter(spec -> spec.id().equals(operator) && spec.restoredParallelism() > 0)
         .findAny()
         .map(
@@ -103,7 +103,7 @@ public final class Restore {
    * that is only known if all subtasks had.
    */
   public boolean hasEnded(Vertex vertex, int subtask) {
-    return vertex.spec().operators().stream()
+    return vertex.operators().stream()
         .allMatch(
             operator ->
                 operator.restoredParallelism() == vertex.parallelism()
@@ -113,16 +113,16 @@ public final class Restore {
 
   /** Whether the head of the chain had ended in all subtasks. */
   public boolean hasHeadEnded(Vertex vertex) {
-    return hasEnded(vertex.spec().operators().get(0));
+    return hasEnded(vertex.operators().get(0));
   }
 
   /** Whether all subtasks had closed their operators, which are then never opened again. */
   public boolean isFinished(Vertex vertex) throws IOException {
     int finished = 0;
-    for (AttemptSpec.Operator operator : vertex.spec().operators()) {
+    for (AttemptSpec.Operator operator : vertex.operators()) {
       finished += isFinished(vertex, operator) ? 1 : 0;
     }
-    if (finished > 0 && finished < vertex.spec().operators().size()) {
+    if (finished > 0 && finished < vertex.operators().size()) {
       throw cannotRestore(
           vertex,
           "it chains operators that had finished with operators that had not. To run them all"
@@ -145,7 +145,7 @@ public final class Restore {
   /** A subtask that was closed has given up its state, so it must not get new input. */
   private void refuseNewInput(Job job, Vertex vertex) throws IOException {
     boolean finished = isFinished(vertex);
-    boolean partly = !vertex.spec().operators().get(0).restoredClosed().isEmpty();
+    boolean partly = !vertex.operators().get(0).restoredClosed().isEmpty();
     for (JobEdge edge : vertex.plan().getInputs()) {
       Vertex input = job.find(edge.getSource().getProducer()).orElse(null);
       if (input == null) {
@@ -155,7 +155,7 @@ public final class Restore {
       boolean reachesAll = edge.getDistributionPattern() == DistributionPattern.ALL_TO_ALL;
       if ((finished || (partly && reachesAll))
           && !isFinished(input)
-          && !input.spec().operators().stream().allMatch(Restore::hasEnded)) {
+          && !input.operators().stream().allMatch(Restore::hasEnded)) {
         throw cannotRestore(
             vertex,
             "it had finished, but its input '%s' had not. To run it again"

@@ -1,25 +1,19 @@
 package weir.host.runtime.job;
 
+import java.util.List;
 import org.apache.flink.runtime.jobgraph.InputOutputFormatVertex;
 import org.apache.flink.runtime.jobgraph.JobVertex;
 import org.apache.flink.streaming.api.graph.StreamConfig;
 import org.apache.flink.streaming.runtime.operators.sink.CommitterOperatorFactory;
 import weir.host.runtime.protocol.AttemptSpec;
 
-/** A vertex as the plan describes it and as this attempt runs it. */
-public record Vertex(JobVertex plan, AttemptSpec.Vertex spec) {
-  public int id() {
-    return spec.id();
-  }
-
-  public int parallelism() {
-    return spec.parallelism();
-  }
-
-  public int maxParallelism() {
-    return spec.maxParallelism();
-  }
-
+/** A vertex of the plan, at the parallelism of this attempt, which may differ from the plan's. */
+public record Vertex(
+    JobVertex plan,
+    int id,
+    int parallelism,
+    int maxParallelism,
+    List<AttemptSpec.Operator> operators) {
   /** Whether the chain has the committer of a sink. */
   public boolean commits(ClassLoader loader) {
     return new StreamConfig(plan.getConfiguration())

@@ -6,7 +6,6 @@ import java.util.HexFormat;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
-import org.apache.flink.runtime.jobgraph.JobVertexID;
 import org.apache.flink.runtime.jobgraph.OperatorID;
 import weir.host.bridge.Channels;
 import weir.host.bridge.Endpoint;
@@ -16,10 +15,6 @@ import weir.host.bridge.NativeStore;
 
 /** The part of an attempt that runs in this JVM. */
 public final class AttemptSpec extends Messages.OpenAttempt {
-  /** A vertex at the parallelism of this attempt, which may differ from that of the plan. */
-  public record Vertex(
-      int id, JobVertexID flinkId, int parallelism, int maxParallelism, List<Operator> operators) {}
-
   /** An operator, and what the restored snapshot has of it. */
   public record Operator(
       OperatorID id,
@@ -72,10 +67,6 @@ public final class AttemptSpec extends Messages.OpenAttempt {
     return Path.of(tempPath());
   }
 
-  public List<Vertex> vertices() {
-    return hostedVertices().stream().map(AttemptSpec::vertex).toList();
-  }
-
   public List<Subtask> subtasks() {
     return localSubtasks().stream().map(AttemptSpec::subtask).toList();
   }
@@ -85,16 +76,7 @@ public final class AttemptSpec extends Messages.OpenAttempt {
     return "attempt " + attemptNumber() + " of job " + jobId();
   }
 
-  private static Vertex vertex(Messages.AttemptVertex vertex) {
-    return new Vertex(
-        vertex.id(),
-        JobVertexID.fromHexString(vertex.flinkId()),
-        vertex.parallelism(),
-        vertex.maxParallelism(),
-        vertex.operators().stream().map(AttemptSpec::operator).toList());
-  }
-
-  private static Operator operator(Messages.AttemptOperator operator) {
+  public static Operator operator(Messages.AttemptOperator operator) {
     return new Operator(
         operatorId(operator.id()),
         operator.restoredParallelism(),

@@ -30,7 +30,7 @@ final class ClosedState {
 
   /** For a finished vertex. Its coordinators keep their state, so an update cannot lose it. */
   void keepRestored(Restore restore, int subtask) throws IOException {
-    for (AttemptSpec.Operator operator : vertex.spec().operators()) {
+    for (AttemptSpec.Operator operator : vertex.operators()) {
       RestoredOperator restored = restore.of(vertex, operator.id()).orElseThrow();
       byte[] coordinator = subtask == 0 ? restored.coordinatorState() : null;
       if (restored.isFinished()) {
@@ -71,7 +71,7 @@ final class ClosedState {
   }
 
   private boolean isSourceFunction(OperatorID operator) {
-    return vertex.hasSourceFunction() && vertex.spec().operators().get(0).id().equals(operator);
+    return vertex.hasSourceFunction() && vertex.operators().get(0).id().equals(operator);
   }
 
   private static boolean hasUnionState(OperatorSubtaskState state) {

@@ -105,7 +105,7 @@ final class TaskState implements TaskStateManager {
             .finished(begun.ended().join() || begun.closed())
             .closed(begun.closed());
     List<byte[]> payloads = new ArrayList<>();
-    for (AttemptSpec.Operator operator : vertex.spec().operators()) {
+    for (AttemptSpec.Operator operator : vertex.operators()) {
       Blob blob = new Blob().operator(operator.id().toHexString());
       ObjIntConsumer<String> files =
           (file, offset) -> blob.addToSplices(new Splice().offset(offset).path(file));
