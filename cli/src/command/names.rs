@@ -12,13 +12,15 @@ const LIST: &str = concat!(
     "/../tests/tests/compatibility/interface/names/cli.txt"
 );
 /// For a flag that does not enumerate its values.
-const SAMPLES: [&str; 6] = [
+const SAMPLES: [&str; 8] = [
     "1",
     "1s",
     "1GiB",
     "a=b",
     "127.0.0.1:1",
     "http://127.0.0.1:1",
+    "1.20",
+    "iceberg",
 ];
 
 /// The parser checks every argument before `--help`, but not whether one is missing.

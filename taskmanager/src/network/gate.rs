@@ -55,9 +55,7 @@ pub enum GateEvent {
     },
     /// All channels have ended. `complete`: with the last watermark, so what is left is to be emitted; otherwise the sources were
     /// stopped behind a savepoint and nothing more may come out.
-    EndOfData {
-        complete: bool,
-    },
+    EndOfData { complete: bool },
 }
 
 /// Batches that a cut has overtaken; they belong to its snapshot.
