@@ -132,6 +132,7 @@ async fn serve(
     let api = Arc::new(SqlApi::local(cluster.clone(), shell.session.clone(), java));
     tokio::spawn(axum::serve(listener, routes(api.clone(), cluster.client)).into_future());
     let finishes = tokio::select! {
+        biased;
         _ = finishing.recv() => true,
         () = &mut ended => false,
     };
@@ -141,7 +142,7 @@ async fn serve(
     };
     tokio::select! {
         biased;
-        () = ended => Ok(()),
+        () = ended => anyhow::bail!("the session was interrupted while it closed, so its output may be incomplete"),
         finished = finish_jobs(shell, remains, embedded) => finished,
     }
 }

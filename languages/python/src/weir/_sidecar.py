@@ -165,8 +165,8 @@ class Sidecar:
         try:
             if finish_jobs and self.process.poll() is None:
                 self.process.send_signal(signal.SIGUSR1)
-                if self.process.wait() and (error := self._failure()):
-                    raise error
+                if code := self.process.wait():
+                    raise self._failure() or ConnectError(f"the session's weir process has ended with status {code}, so its output may be incomplete")
         finally:
             self.process.terminate()
             try:

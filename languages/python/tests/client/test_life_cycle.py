@@ -161,6 +161,15 @@ def test_closing_reports_output_that_it_cannot_commit(tmp_path):
         session.close()
 
 
+def test_closing_reports_the_loss_of_the_process(monkeypatch):
+    session = weir.connect()
+    process = session._sidecar.process
+    send = process.send_signal
+    monkeypatch.setattr(process, "send_signal", lambda _: send(signal.SIGKILL))
+    with pytest.raises(weir.ConnectError, match="may be incomplete"):
+        session.close()
+
+
 def test_only_the_owner_can_reach_the_socket(session):
     assert session._sidecar.directory.stat().st_mode & 0o777 == 0o700
 
