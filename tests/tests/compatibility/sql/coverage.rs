@@ -11,8 +11,7 @@ use weir_proto::v1::OperatorSnapshot;
 use super::{GROUPS, sql_fixtures};
 use crate::compatibility::release::{checkout, entries, fixtures, lines, name, read};
 
-const STATELESS: [&str; 5] = [
-    "calc",
+const STATELESS: [&str; 4] = [
     "changelog_conversion",
     "lookup_join",
     "unnest",
