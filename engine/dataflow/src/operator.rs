@@ -1,4 +1,4 @@
-//! What an operator implements and what it gets.
+//! The trait that every operator implements, and the arguments of its methods.
 
 use std::sync::Arc;
 
@@ -12,129 +12,83 @@ use weir_proto::v1::operator_state::Redistribution;
 
 use crate::batch::Batch;
 use crate::error::Result;
+use crate::external::External;
 use crate::memory::{MemoryLease, MemoryPool};
 use crate::pipeline::Pipeline;
 use crate::row_problems::RowProblems;
 use crate::state::KeyedState;
+use crate::stateful::Stateful;
 use crate::waker::SlotWaker;
 
-/// Work that runs beside the stream, on a thread that may block.
+/// Work that runs on a background thread, and may block.
 pub type Deferred<T> = Box<dyn FnOnce() -> Result<T> + Send>;
 
-/// A step of the dataflow, alone on its thread: all methods are called by one slot's thread, in the order of the stream.
+/// A step of the dataflow. One slot's thread calls all its methods, in the order of the stream.
 ///
-/// Order of calls: `open`; then any of `process`, `advance`, `watermark`, `tick`, `emit_more`, `snapshot`, `write_frozen`, `checkpoint_completed`; `end_of_data` at most
-/// once, after which only `emit_more`, `release_memory`, `snapshot`, `write_frozen` and `checkpoint_completed` come; `close`. An error ends the attempt.
+/// [`open`](Self::open) comes first. After [`end_of_data`](Self::end_of_data), which comes at most once, the operator receives no rows,
+/// watermarks or ticks, but it still emits pending output and takes snapshots. An error ends the attempt.
+///
+/// Optional abilities are separate traits: [`Stateful`], [`External`] and [`Pipeline`].
 pub trait Operator: Send {
-    /// Before the first element. Restored state is in `context`.
+    /// Prepares the operator, and restores its state from `context` and `state`.
     fn open(&mut self, context: OpenContext, state: &mut dyn KeyedState) -> Result<()>;
 
-    /// Whether the operator can take a batch now; sinks with a full buffer say no, and wake the slot later.
-    fn ready(&mut self) -> Result<bool> {
-        Ok(true)
-    }
-
-    /// Whether [`snapshot`](Self::snapshot) may be called while [`ready`](Self::ready) says no. What is true once need not last; it must become
-    /// true soon, and without a batch being taken.
-    fn can_be_cut(&mut self) -> Result<bool> {
-        Ok(true)
-    }
-
-    /// Emits what work beside the stream has completed. Called in every turn of the subtask before anything is asked for or taken: whoever completes
-    /// such work wakes the slot.
-    fn advance(&mut self, context: &mut Context<'_>) -> Result<()> {
-        let _ = context;
-        Ok(())
-    }
-
-    /// `Some` if the operator keeps batches in flight.
-    fn pipeline(&mut self) -> Option<&mut dyn Pipeline> {
-        None
-    }
-
-    /// Rows on an input (0, or 1 for the right side of a join).
+    /// Processes rows of an input: 0, or 1 for the right side of a join.
     fn process(&mut self, input: usize, batch: Batch, context: &mut Context<'_>) -> Result<()>;
 
-    /// Event time has come to `watermark_ms` on all inputs. The operator emits what this completes; the runtime forwards the watermark afterwards.
-    /// Returns the watermark to forward: usually the same; never a smaller one than before.
-    fn watermark(&mut self, watermark_ms: i64, context: &mut Context<'_>) -> Result<i64> {
-        let _ = context;
+    /// Emits the results that are complete now that event time has reached `watermark_ms` on all inputs.
+    /// Returns the watermark to forward, which is usually the same one and never decreases.
+    fn watermark(&mut self, watermark_ms: i64, _: &mut Context<'_>) -> Result<i64> {
         Ok(watermark_ms)
     }
 
-    /// [`Self::watermark`] or [`Self::tick`] has completed more than memory holds, and has left it to [`Self::emit_more`]. No rows and no time come
-    /// until that is done; then the same watermark comes again, and only that is forwarded.
+    /// Whether the last call has left output for [`Self::emit_more`].
+    ///
+    /// Until that is emitted, the subtask reads no input and takes no snapshot. If the call was [`Self::watermark`], the subtask then
+    /// repeats it, and forwards only the result of a call that leaves nothing.
     fn has_more(&self) -> bool {
         false
     }
 
-    /// Emits a part of it. Called when there is room behind the operator; between the first part and the last no snapshot is taken.
-    fn emit_more(&mut self, context: &mut Context<'_>) -> Result<()> {
-        let _ = context;
+    /// Emits one page of the pending output. Called when there is room downstream.
+    fn emit_more(&mut self, _: &mut Context<'_>) -> Result<()> {
         Ok(())
     }
 
-    /// Processing time has come to `context.now_ms`. Called about every 100 ms, unless the subtask [sleeps](Self::can_sleep).
-    fn tick(&mut self, context: &mut Context<'_>) -> Result<()> {
-        let _ = context;
+    /// Advances processing time to `context.now_ms`. Called about every 100 ms, unless the subtask [sleeps](Self::can_sleep).
+    fn tick(&mut self, _: &mut Context<'_>) -> Result<()> {
         Ok(())
     }
 
-    /// Whether nothing is due before the next element or wake-up. Asked after a tick. A subtask whose operators all say so takes
-    /// a turn only once a second.
+    /// Whether the operator needs no tick until its next input or wake-up. Called after a tick. If all operators of a subtask
+    /// can sleep, the subtask runs only once a second.
     fn can_sleep(&self) -> bool {
         false
     }
 
-    /// The inputs are idle: from now on the watermark goes on elsewhere without this subtask. What was only kept back until the next watermark is
-    /// emitted here, or it comes too late.
-    fn idle(&mut self, context: &mut Context<'_>) -> Result<()> {
-        let _ = context;
+    /// All inputs have become idle, so downstream watermarks no longer wait for this subtask. The operator must emit the rows that it
+    /// was holding for the next watermark, or they would be late.
+    fn idle(&mut self, _: &mut Context<'_>) -> Result<()> {
         Ok(())
     }
 
-    /// All inputs have ended (after the last watermark, `i64::MAX`): emit what is left, or leave it to [`Self::emit_more`].
-    /// Results must precede that watermark, because a sort or a batch job's operator takes it for the end.
-    fn end_of_data(&mut self, context: &mut Context<'_>) -> Result<()> {
-        let _ = context;
+    /// All inputs have ended. Called after the final watermark, `i64::MAX`.
+    /// Results must precede that watermark, because sorts and the operators of batch jobs treat it as the end of their input.
+    fn end_of_data(&mut self, _: &mut Context<'_>) -> Result<()> {
         Ok(())
     }
 
-    /// Whether no input can change the output any more. Asked of the first operator of a chain, whose subtask then ends as it would
-    /// at the end of its input, and discards the rest of that.
-    fn is_complete(&self) -> bool {
-        false
-    }
-
-    /// A barrier is the next element of the subtask's channels. It waits for what the operator now [has to emit](Self::has_more).
-    /// Called for the first operator of a chain, possibly several times for one barrier.
+    /// Announces that a barrier is the subtask's next element. The barrier waits for any output that is [pending](Self::has_more)
+    /// after this call. Called only for the first operator of a chain, possibly several times for one barrier.
     fn before_barrier(&mut self) {}
 
-    /// Takes the operator's snapshot. Changed keyed state is written to `context.state`, or frozen as it is and written by [`Self::write_frozen`] while the stream
-    /// goes on: the barrier waits for this call, so it must not take longer for more state. What belongs to no key is returned.
-    /// An operator that buffers for throughput only (local aggregation) emits its buffer here, before the barrier goes on.
-    /// Before a handover those with keyed state are also called without a barrier, many times a second, to have their changes written.
-    fn snapshot(
-        &mut self,
-        checkpoint: CheckpointId,
-        context: &mut Context<'_>,
-    ) -> Result<SnapshotPart> {
-        let _ = (checkpoint, context);
+    /// Takes a snapshot, and returns the state that belongs to no key.
+    ///
+    /// The barrier waits for this call, so its duration must not depend on the size of the state: changes to keyed state are only
+    /// frozen here, and [written later](Stateful::write_frozen). An operator that buffers rows only for throughput emits them now.
+    /// Before a handover, operators with keyed state also receive this call without a barrier, many times a second.
+    fn snapshot(&mut self, _: CheckpointId, _: &mut Context<'_>) -> Result<SnapshotPart> {
         Ok(SnapshotPart::default())
-    }
-
-    /// Writes a small part (about a millisecond's work) of what [`Self::snapshot`] froze; `true` if more is left. Called between elements until it
-    /// says `false`, and always before the next snapshot.
-    fn write_frozen(&mut self, context: &mut Context<'_>) -> Result<bool> {
-        let _ = context;
-        Ok(false)
-    }
-
-    /// Evicts cached state if other operators need the memory that this one has borrowed. Emits nothing. It can be called at any time
-    /// after `open`, also while the operator is backpressured.
-    fn release_memory(&mut self, context: &mut Context<'_>) -> Result<()> {
-        let _ = context;
-        Ok(())
     }
 
     /// The size of the working set, in bytes.
@@ -142,35 +96,28 @@ pub trait Operator: Send {
         0
     }
 
-    /// The checkpoint is complete everywhere. Returns what is to be done for it beside the stream (commits).
-    fn checkpoint_completed(&mut self, checkpoint: CheckpointId) -> Result<Option<Deferred<()>>> {
-        let _ = checkpoint;
-        Ok(None)
+    /// `Some` if the operator caches keyed state.
+    fn stateful(&mut self) -> Option<&mut dyn Stateful> {
+        None
     }
 
-    /// Fingerprint of the layout of the keyed state: key types, accumulators. Restore refuses another one.
-    fn state_schema(&self) -> String {
-        String::new()
+    /// `Some` if the operator works with another system or process.
+    fn external(&mut self) -> Option<&mut dyn External> {
+        None
     }
 
-    /// The end of the attempt, in success and failure.
-    fn close(&mut self) {}
-
-    /// In place of [`Self::close`] if the job has ended, too. What is prepared and not in `last`, its highest complete snapshot, is given up
-    /// for good. On a thread that may block.
-    fn close_for_good(&mut self, last: CheckpointId) -> Result<()> {
-        let _ = last;
-        self.close();
-        Ok(())
+    /// `Some` if the operator keeps batches in flight.
+    fn pipeline(&mut self) -> Option<&mut dyn Pipeline> {
+        None
     }
 }
 
-/// What belongs to no key, at a cut.
+/// The part of an operator's snapshot that belongs to no key.
 #[derive(Default)]
 pub struct SnapshotPart {
-    /// Known at once.
+    /// The lists that are known at the barrier.
     pub states: OperatorStates,
-    /// More of them, after work beside the stream.
+    /// Computes further lists in the background.
     pub deferred: Option<Deferred<OperatorStates>>,
 }
 
@@ -179,7 +126,7 @@ pub struct SnapshotPart {
 pub struct OperatorStates(Vec<weir_proto::v1::OperatorState>);
 
 impl OperatorStates {
-    /// From restored parts of several subtasks; lists of one name are joined in the order given.
+    /// Combines the restored lists of several subtasks. Lists with the same name are concatenated in the given order.
     pub fn from_parts(parts: impl IntoIterator<Item = weir_proto::v1::OperatorState>) -> Self {
         let mut joined: Vec<weir_proto::v1::OperatorState> = Vec::new();
         for part in parts {
@@ -200,7 +147,7 @@ impl OperatorStates {
         });
     }
 
-    /// Items of a list; empty if there is none of that name.
+    /// The items of a list, or none if there is no such list.
     pub fn get(&self, name: &str) -> &[Bytes] {
         self.0
             .iter()
@@ -208,30 +155,30 @@ impl OperatorStates {
             .map_or(&[], |state| &state.items)
     }
 
-    /// For the wire.
+    /// The lists as protocol messages.
     pub fn into_inner(self) -> Vec<weir_proto::v1::OperatorState> {
         self.0
     }
 
-    /// Adds all lists of another.
+    /// Adds all lists of `other`.
     pub fn extend(&mut self, other: Self) {
         self.0.extend(other.0);
     }
 }
 
-/// Who an operator instance is.
+/// Identifies one parallel instance of an operator.
 #[derive(Debug, Clone)]
 pub struct OperatorInfo {
     pub job: JobId,
-    /// Name of the job, for people and for external names.
+    /// The job's name, which appears in messages and in the names of external resources.
     pub job_name: Arc<str>,
-    /// This run of it.
+    /// The current attempt of the job.
     pub attempt: AttemptId,
-    /// Stable identity of the operator.
+    /// The operator's stable ID, under which its state is stored.
     pub uid: Arc<str>,
-    /// For people.
+    /// The operator's display name.
     pub name: Arc<str>,
-    /// 0-based.
+    /// The subtask's index, from 0.
     pub subtask: u32,
     /// Number of subtasks.
     pub parallelism: u32,
@@ -248,39 +195,39 @@ impl OperatorInfo {
     }
 }
 
-/// What an operator is opened with.
+/// The arguments of [`Operator::open`].
 pub struct OpenContext {
     /// Identifies the operator and its subtask.
     pub info: OperatorInfo,
-    /// Schema of each input; none for a source.
+    /// The schema of each input. A source has none.
     pub input_schemas: Vec<SchemaRef>,
-    /// What it is to emit; empty for a sink.
+    /// The schema of the output, which is empty for a sink.
     pub output_schema: SchemaRef,
-    /// Restored lists: UNION ones whole, of SPLIT ones this subtask's share. Empty at a fresh start.
+    /// The restored lists: all items of UNION lists, and this subtask's share of SPLIT lists. Empty at a fresh start.
     pub restored: OperatorStates,
     /// When the restored snapshot was taken, in milliseconds UTC.
     pub restored_at_ms: Option<i64>,
     /// Applies to every event time in the restored state.
     pub event_time_reset: Option<EventTimeReset>,
-    /// If `restored` is of predecessors that ran until a moment ago, and no complete snapshot has it: what of it falls to this subtask alone, as
-    /// their [`Leftovers`](crate::Leftovers) would.
+    /// `Some` after a handover, when `restored` comes from the preceding subtasks and is in no complete snapshot. Holds the items that
+    /// this subtask alone is responsible for, which are assigned like [`Leftovers`](crate::Leftovers).
     pub inherited: Option<OperatorStates>,
     /// Wakes this operator's slot.
     pub waker: SlotWaker,
     /// Wall clock.
     pub clock: Clock,
-    /// This operator's share of the memory for cached state if all operators use theirs, in bytes.
+    /// The bytes of cached state that this operator is guaranteed, even if all other operators use their shares.
     pub memory_bytes: usize,
     /// The pool that it shares with other operators. Without one, its budget is `memory_bytes`.
     pub memory_pool: Option<Arc<MemoryPool>>,
     /// The job's options (SET).
     pub job_options: Arc<std::collections::BTreeMap<String, String>>,
-    /// The access to object stores of this process.
+    /// This process's settings for object stores.
     pub s3: weir_common::config::S3Config,
 }
 
 impl OpenContext {
-    /// What an event time from the restored state becomes.
+    /// Applies [`Self::event_time_reset`] to an event time from the restored state.
     pub fn restored_event_time(&self, stored_ms: i64) -> i64 {
         EventTimeReset::apply(self.event_time_reset, stored_ms)
     }
@@ -293,27 +240,27 @@ impl OpenContext {
         }
     }
 
-    /// How much of a restored state may be read into memory before the first row, which waits for that. Of a larger one, what is needed is read then.
-    /// A handover is to take a tenth of a second, a recovery one.
+    /// How many bytes of restored state may be read before the first row. The rest is read on demand.
+    /// The limits aim at a tenth of a second for a handover, and one second for a recovery.
     pub fn preload_bytes(&self) -> usize {
         let most_mib = if self.inherited.is_some() { 16 } else { 64 };
         (self.memory_bytes / 2).min(most_mib << 20)
     }
 }
 
-/// What an operator works with while an element is processed.
+/// The state, the output and the time for one call of an operator.
 pub struct Context<'a> {
     /// The keyed state of this operator.
     pub state: &'a mut dyn KeyedState,
-    /// Where its rows go.
+    /// Receives the operator's rows.
     pub out: &'a mut dyn Output,
     /// Wall clock, milliseconds UTC.
     pub now_ms: i64,
 }
 
-/// Takes what an operator emits: the next operator of the chain, or the partitioner.
+/// Receives an operator's rows: the next operator of the chain, or the partitioner.
 pub trait Output {
-    /// Rows of the operator's output schema; an empty batch is dropped.
+    /// Passes on rows that have the operator's output schema. An empty batch is dropped.
     fn emit(&mut self, batch: Batch) -> Result<()>;
 
     /// Whether a batch would move on now, instead of waiting in a buffer that is already full.

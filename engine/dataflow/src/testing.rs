@@ -14,6 +14,7 @@ use weir_proto::v1;
 
 use crate::batch::{Batch, RowKind};
 use crate::error::{Error, Result};
+use crate::external::External;
 use crate::operator::{Context, OpenContext, Operator, OperatorInfo, OperatorStates};
 use crate::pipeline::Emitted;
 use crate::state::{KeyedState, StateTable, StateWrites, Visit};
@@ -272,8 +273,8 @@ impl Harness {
 
     /// Emits what is left of the pushed batches. `false` if the operator still waits for another thread or process.
     pub fn finish_batch(&mut self) -> Result<bool> {
+        self.advance()?;
         self.run(|operator, context| {
-            operator.advance(context)?;
             if let Some(pipeline) = operator.pipeline() {
                 pipeline.check()?;
                 while pipeline.emit_next(context)? != Emitted::Nothing {}
@@ -281,23 +282,28 @@ impl Harness {
             while operator.has_more() {
                 operator.emit_more(context)?;
             }
-            operator.can_be_cut()
+            operator.external().map_or(Ok(true), External::can_snapshot)
         })
     }
 
     /// The end of the attempt.
     pub fn close(&mut self) {
-        self.operator.close();
+        if let Some(external) = self.operator.external() {
+            external.close();
+        }
     }
 
     /// Whether the operator takes a batch now.
     pub fn ready(&mut self) -> Result<bool> {
-        self.operator.ready()
+        self.operator.external().map_or(Ok(true), External::ready)
     }
 
     /// A turn in which nothing comes.
     pub fn advance(&mut self) -> Result<()> {
-        self.run(|operator, context| operator.advance(context))
+        self.run(|operator, context| {
+            let external = operator.external();
+            external.map_or(Ok(()), |external| external.advance(context))
+        })
     }
 
     /// A watermark on all inputs; gives the one that the operator forwards.
@@ -367,7 +373,10 @@ impl Harness {
 
     /// Writes a part of what the snapshot froze; `true` if more is left.
     pub fn write_frozen(&mut self) -> Result<bool> {
-        let more = self.run(|operator, context| operator.write_frozen(context))?;
+        let more = self.run(|operator, context| {
+            let stateful = operator.stateful();
+            stateful.map_or(Ok(false), |stateful| stateful.write_frozen(context))
+        })?;
         if !more {
             self.state.seal()?;
         }
@@ -388,23 +397,27 @@ impl Harness {
 
     /// The job ends; its highest complete snapshot is the one with this number, counted from 1.
     pub fn close_for_good(&mut self, last: u64) -> Result<()> {
-        self.operator.close_for_good(CheckpointId(last))
+        let external = self.operator.external();
+        external.map_or(Ok(()), |external| {
+            external.close_for_good(CheckpointId(last))
+        })
     }
 
     /// The last snapshot is complete.
     pub fn complete(&mut self) -> Result<()> {
-        match self
-            .operator
-            .checkpoint_completed(CheckpointId(self.checkpoint))?
-        {
+        let Some(external) = self.operator.external() else {
+            return Ok(());
+        };
+        match external.checkpoint_completed(CheckpointId(self.checkpoint))? {
             Some(deferred) => deferred(),
             None => Ok(()),
         }
     }
 
-    /// See [`Operator::is_complete`].
-    pub fn is_complete(&self) -> bool {
-        self.operator.is_complete()
+    /// See [`Stateful::is_complete`](crate::Stateful::is_complete).
+    pub fn is_complete(&mut self) -> bool {
+        let stateful = self.operator.stateful();
+        stateful.is_some_and(|stateful| stateful.is_complete())
     }
 
     /// What the operator's working set takes.

@@ -9,6 +9,7 @@ use weir_dataflow::agg::Decomposition;
 use weir_dataflow::key::KeyEncoder;
 use weir_dataflow::{
     Batch, Context, Error, KeyedState, OpenContext, Operator, Output, Result, SnapshotPart,
+    Stateful,
 };
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
@@ -167,24 +168,12 @@ impl Operator for EveryChange {
         self.inner.snapshot(id, context)
     }
 
-    fn write_frozen(&mut self, context: &mut Context<'_>) -> Result<bool> {
-        self.inner.write_frozen(context)
-    }
-
-    fn release_memory(&mut self, context: &mut Context<'_>) -> Result<()> {
-        self.inner.release_memory(context)
+    fn stateful(&mut self) -> Option<&mut dyn Stateful> {
+        self.inner.stateful()
     }
 
     fn memory_bytes(&self) -> usize {
         self.inner.memory_bytes()
-    }
-
-    fn state_schema(&self) -> String {
-        self.inner.state_schema()
-    }
-
-    fn close(&mut self) {
-        self.inner.close();
     }
 
     fn can_sleep(&self) -> bool {

@@ -9,8 +9,8 @@ use weir_common::ids::CheckpointId;
 use weir_dataflow::schema::decode_schema;
 use weir_dataflow::state::COMMITTABLES_LIST;
 use weir_dataflow::{
-    Batch, Committer, Context, Deferred, Error, KeyedState, Leftovers, OpenContext, Operator,
-    OperatorStates, Result, SinkWriter, SnapshotPart,
+    Batch, Committer, Context, Deferred, Error, External, KeyedState, Leftovers, OpenContext,
+    Operator, OperatorStates, Result, SinkWriter, SnapshotPart,
 };
 use weir_proto::v1;
 use weir_proto::v1::operator_state::Redistribution;
@@ -166,22 +166,6 @@ impl Operator for SinkOperator {
         committer.abort_leftovers(Leftovers::EarlierAttempts)
     }
 
-    fn ready(&mut self) -> Result<bool> {
-        if let Some(error) = self.error.take() {
-            return Err(error);
-        }
-        // The writer's own error, if it has one, also says whether a restart can help.
-        let is_ready = self.writer.ready()? && (!self.is_settling || self.writer.settle()?);
-        match self.ledger.lock().failure() {
-            Some(failure) => Err(sink_error(failure.to_owned())),
-            None => Ok(is_ready && self.lease.as_ref().is_none_or(Lease::is_held)),
-        }
-    }
-
-    fn can_be_cut(&mut self) -> Result<bool> {
-        self.writer.can_prepare()
-    }
-
     fn process(&mut self, _: usize, batch: Batch, _: &mut Context<'_>) -> Result<()> {
         self.writer.write(&self.constraints.apply(batch)?)
     }
@@ -241,6 +225,32 @@ impl Operator for SinkOperator {
         })
     }
 
+    fn can_sleep(&self) -> bool {
+        true
+    }
+
+    fn external(&mut self) -> Option<&mut dyn External> {
+        Some(self)
+    }
+}
+
+impl External for SinkOperator {
+    fn ready(&mut self) -> Result<bool> {
+        if let Some(error) = self.error.take() {
+            return Err(error);
+        }
+        // The writer's own error, if it has one, also says whether a restart can help.
+        let is_ready = self.writer.ready()? && (!self.is_settling || self.writer.settle()?);
+        match self.ledger.lock().failure() {
+            Some(failure) => Err(sink_error(failure.to_owned())),
+            None => Ok(is_ready && self.lease.as_ref().is_none_or(Lease::is_held)),
+        }
+    }
+
+    fn can_snapshot(&mut self) -> Result<bool> {
+        self.writer.can_prepare()
+    }
+
     fn checkpoint_completed(&mut self, checkpoint: CheckpointId) -> Result<Option<Deferred<()>>> {
         let Some(committer) = self.writer.committer() else {
             return Ok(None);
@@ -265,10 +275,6 @@ impl Operator for SinkOperator {
         // What could not be committed is not aborted either: the snapshot that holds it can still be started from.
         committed?;
         committer.abort_leftovers(Leftovers::AllAttempts)
-    }
-
-    fn can_sleep(&self) -> bool {
-        true
     }
 }
 

@@ -49,7 +49,10 @@ fn fingerprints(graph: &v1::JobGraph) -> Vec<(&str, String)> {
                 let mut state = MemoryState::new(context.info.key_groups());
                 let mut operator = weir_operators::create(spec).unwrap();
                 operator.open(context, &mut state).unwrap();
-                fingerprints.push((spec.uid.as_str(), operator.state_schema()));
+                fingerprints.push((
+                    spec.uid.as_str(),
+                    operator.stateful().unwrap().state_schema(),
+                ));
             }
             inputs = vec![&spec.output_schema];
         }

@@ -2,7 +2,7 @@
 
 use weir_dataflow::schema::decode_schema;
 use weir_dataflow::{
-    Batch, Context, Emitted, KeyedState, OpenContext, Operator, Output, Pipeline, Result,
+    Batch, Context, Emitted, External, KeyedState, OpenContext, Operator, Output, Pipeline, Result,
 };
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
@@ -81,6 +81,12 @@ impl Operator for JarSource {
         Ok(watermark_ms)
     }
 
+    fn external(&mut self) -> Option<&mut dyn External> {
+        Some(self)
+    }
+}
+
+impl External for JarSource {
     fn close(&mut self) {
         self.calls.stop();
     }

@@ -14,8 +14,8 @@ use arrow::datatypes::{DataType, Schema, SchemaRef};
 use datafusion_physical_expr::PhysicalExpr;
 use weir_dataflow::key::KeyEncoder;
 use weir_dataflow::{
-    Batch, Context, Error, KeyedState, LookupRows, LookupTable, OpenContext, Operator, Result,
-    SlotWaker,
+    Batch, Context, Error, External, KeyedState, LookupRows, LookupTable, OpenContext, Operator,
+    Result, SlotWaker,
 };
 use weir_expr::ExprError;
 use weir_expr::eval::{Projector, evaluate_predicate};
@@ -120,14 +120,6 @@ impl Operator for LookupJoinOperator {
         Ok(())
     }
 
-    fn ready(&mut self) -> Result<bool> {
-        Ok(self.waiting.is_none())
-    }
-
-    fn can_be_cut(&mut self) -> Result<bool> {
-        self.ready()
-    }
-
     fn process(&mut self, _: usize, batch: Batch, context: &mut Context<'_>) -> Result<()> {
         let missing = || Error::Internal("the lookup join was not opened".to_owned());
         let open = self.open.as_ref().ok_or_else(missing)?;
@@ -151,6 +143,26 @@ impl Operator for LookupJoinOperator {
         self.advance(context)
     }
 
+    fn memory_bytes(&self) -> usize {
+        self.waiting
+            .as_ref()
+            .map_or(0, |(batch, _)| batch.memory_bytes())
+    }
+
+    fn external(&mut self) -> Option<&mut dyn External> {
+        Some(self)
+    }
+}
+
+impl External for LookupJoinOperator {
+    fn ready(&mut self) -> Result<bool> {
+        Ok(self.waiting.is_none())
+    }
+
+    fn can_snapshot(&mut self) -> Result<bool> {
+        self.ready()
+    }
+
     fn advance(&mut self, context: &mut Context<'_>) -> Result<()> {
         let (Some(open), Some((_, asking))) = (&self.open, &mut self.waiting) else {
             return Ok(());
@@ -168,12 +180,6 @@ impl Operator for LookupJoinOperator {
         let is_left = self.spec.kind() == JoinKind::Left;
         let result = open.join(&batch, asking, is_left)?;
         context.out.emit(result)
-    }
-
-    fn memory_bytes(&self) -> usize {
-        self.waiting
-            .as_ref()
-            .map_or(0, |(batch, _)| batch.memory_bytes())
     }
 
     fn close(&mut self) {

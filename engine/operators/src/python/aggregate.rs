@@ -15,7 +15,8 @@ use arrow::datatypes::{DataType, Schema};
 use weir_common::ids::CheckpointId;
 use weir_dataflow::key::KeyEncoder;
 use weir_dataflow::{
-    Batch, Context, Emitted, KeyedState, OpenContext, Operator, Pipeline, Result, SnapshotPart,
+    Batch, Context, Emitted, External, KeyedState, OpenContext, Operator, Pipeline, Result,
+    SnapshotPart, Stateful,
 };
 use weir_proto::v1;
 
@@ -250,28 +251,26 @@ impl Operator for PythonAggregate {
         self.inner.end_of_data(context)
     }
 
-    fn can_be_cut(&mut self) -> Result<bool> {
-        Ok(self.batches.is_empty())
-    }
-
     fn snapshot(&mut self, id: CheckpointId, context: &mut Context<'_>) -> Result<SnapshotPart> {
         self.inner.snapshot(id, context)
     }
 
-    fn write_frozen(&mut self, context: &mut Context<'_>) -> Result<bool> {
-        self.inner.write_frozen(context)
-    }
-
-    fn release_memory(&mut self, context: &mut Context<'_>) -> Result<()> {
-        self.inner.release_memory(context)
+    fn stateful(&mut self) -> Option<&mut dyn Stateful> {
+        self.inner.stateful()
     }
 
     fn memory_bytes(&self) -> usize {
         self.inner.memory_bytes() + self.batches.iter().map(Batch::data_bytes).sum::<usize>()
     }
 
-    fn state_schema(&self) -> String {
-        self.inner.state_schema()
+    fn external(&mut self) -> Option<&mut dyn External> {
+        Some(self)
+    }
+}
+
+impl External for PythonAggregate {
+    fn can_snapshot(&mut self) -> Result<bool> {
+        Ok(self.batches.is_empty())
     }
 
     fn close(&mut self) {

@@ -18,7 +18,7 @@ use arrow::datatypes::{SchemaRef, UInt32Type};
 use weir_common::metric_names::FAILED_RECORDS;
 use weir_dataflow::row_problems::{ProblemKind, Reporter};
 use weir_dataflow::{
-    Batch, Context, Emitted, Error, KeyedState, OpenContext, Operator, Pipeline, Result,
+    Batch, Context, Emitted, Error, External, KeyedState, OpenContext, Operator, Pipeline, Result,
 };
 
 use crate::join::probe::take_all;
@@ -130,12 +130,18 @@ impl Operator for PythonOperator {
         Ok(())
     }
 
-    fn can_be_cut(&mut self) -> Result<bool> {
-        Ok(self.in_flight.is_empty())
-    }
-
     fn memory_bytes(&self) -> usize {
         self.load.bytes
+    }
+
+    fn external(&mut self) -> Option<&mut dyn External> {
+        Some(self)
+    }
+}
+
+impl External for PythonOperator {
+    fn can_snapshot(&mut self) -> Result<bool> {
+        Ok(self.in_flight.is_empty())
     }
 
     fn close(&mut self) {

@@ -6,7 +6,7 @@ use weir_common::key_group::{KeyGroup, KeyGroupRange};
 use weir_dataflow::state::{EVENT_TIME_LIST, LAYOUT_LIST, TIMERS_LIST, event_time};
 use weir_dataflow::{
     Batch, Context as Runtime, Error, KeyedState, MemoryLease, OpenContext, Operator,
-    OperatorStates, Output, Result, SnapshotPart, StateTable, StateWrites,
+    OperatorStates, Output, Result, SnapshotPart, StateTable, StateWrites, Stateful,
 };
 use weir_layout::tables::Declare;
 use weir_proto::v1::operator_state::Redistribution;
@@ -34,7 +34,7 @@ pub struct TimerSource {
     pub settings: String,
 }
 
-/// An operator with keyed state. The methods without comments are those of [`Operator`].
+/// An operator with keyed state. The methods without comments are those of [`Operator`] and [`Stateful`].
 pub trait KeyedOperator: Send + Sized + 'static {
     /// The operator's message in the job graph.
     type Spec: Clone + Send;
@@ -329,10 +329,6 @@ impl<O: KeyedOperator> Operator for Keyed<O> {
         })
     }
 
-    fn is_complete(&self) -> bool {
-        self.open.as_ref().is_some_and(|open| open.0.is_complete())
-    }
-
     fn before_barrier(&mut self) {
         if let Some((operator, ..)) = &mut self.open {
             operator.before_barrier();
@@ -399,6 +395,23 @@ impl<O: KeyedOperator> Operator for Keyed<O> {
         })
     }
 
+    fn memory_bytes(&self) -> usize {
+        let open = self.open.as_ref();
+        open.map_or(0, |(operator, protocol, _)| {
+            operator.other_bytes() + protocol.table_bytes
+        })
+    }
+
+    fn stateful(&mut self) -> Option<&mut dyn Stateful> {
+        Some(self)
+    }
+}
+
+impl<O: KeyedOperator> Stateful for Keyed<O> {
+    fn state_schema(&self) -> String {
+        self.fingerprint.clone()
+    }
+
     fn write_frozen(&mut self, runtime: &mut Runtime<'_>) -> Result<bool> {
         // A pass finishes the snapshot when it starts.
         if self.is_pinned() {
@@ -422,15 +435,8 @@ impl<O: KeyedOperator> Operator for Keyed<O> {
         }
     }
 
-    fn memory_bytes(&self) -> usize {
-        let open = self.open.as_ref();
-        open.map_or(0, |(operator, protocol, _)| {
-            operator.other_bytes() + protocol.table_bytes
-        })
-    }
-
-    fn state_schema(&self) -> String {
-        self.fingerprint.clone()
+    fn is_complete(&self) -> bool {
+        self.open.as_ref().is_some_and(|open| open.0.is_complete())
     }
 }
 

@@ -225,7 +225,7 @@ impl Job {
             let batch = batch.filter(&hashes.iter().map(is_here).collect())?;
             operator.process(input_number, batch, runtime)?;
             while operator.has_more() {
-                operator.write_frozen(runtime)?;
+                operator.stateful().unwrap().write_frozen(runtime)?;
                 operator.emit_more(runtime)?;
             }
             Ok(())
@@ -263,7 +263,7 @@ impl Job {
 
     fn finish_snapshot(&mut self) -> Snapshot {
         self.each(|operator, _, runtime| {
-            while operator.write_frozen(runtime)? {}
+            while operator.stateful().unwrap().write_frozen(runtime)? {}
             Ok(())
         });
         let mut snapshot = Snapshot::default();
@@ -320,7 +320,9 @@ fn run(case: &Case, seed: u64, budget: Option<usize>) -> Results {
             job.barrier();
             at_barrier = Some((step, job.results.clone()));
         } else if draw < 10 {
-            job.each(|operator, _, runtime| operator.write_frozen(runtime).map(drop));
+            job.each(|operator, _, runtime| {
+                operator.stateful().unwrap().write_frozen(runtime).map(drop)
+            });
         } else if let Some((from, results)) = at_barrier.take() {
             let mut snapshot = job.finish_snapshot();
             // The stored timers are to be replaced, as if an older version had ignored them.
