@@ -105,6 +105,10 @@ impl SinkWriter for Throttle {
         self.inner.write(batch)
     }
 
+    fn release(&mut self) -> Result<Option<std::time::Duration>> {
+        self.inner.release()
+    }
+
     fn watermark(&mut self, watermark_ms: Option<i64>) {
         self.inner.watermark(watermark_ms);
     }

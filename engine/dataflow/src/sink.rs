@@ -1,6 +1,7 @@
 //! What a connector implements to be written to.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use weir_proto::v1::CommitStatus;
@@ -34,6 +35,12 @@ pub trait SinkWriter: Send {
 
     /// Takes rows (columns of the sink's schema). Called only after `ready` gave true.
     fn write(&mut self, batch: &Batch) -> Result<()>;
+
+    /// The subtask has nothing more to write for now, so the writer sends the rows that it has gathered. If it cannot do that yet,
+    /// it returns how soon it needs another call.
+    fn release(&mut self) -> Result<Option<Duration>> {
+        Ok(None)
+    }
 
     /// Event time has come to `watermark_ms` (UTC; `i64::MAX` at the end of the data): later rows are late if theirs is not above. `None`: the
     /// inputs are idle, and event time goes on elsewhere without this subtask until it has rows or a watermark again.
