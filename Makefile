@@ -144,7 +144,14 @@ bench-pipelines: bench-weir
 	tools/setup.sh bench
 	$(WEIR) flink install 2.3
 	$(call driver,pipelines) $(call option,pipelines,$(PIPELINES)) $(call option,engines,$(ENGINES)) $(call option,rates,$(RATES)) \
-		$(call option,events,$(EVENTS)) $(call option,warm-up,$(WARM_UP)) $(call option,seconds,$(DURATION)) $(output)
+		$(call option,events,$(EVENTS)) $(call option,warm-up,$(WARM_UP)) $(call option,seconds,$(DURATION)) $(if $(COUNTS),--allocations) $(output)
+
+# Every function family, operator, format, connector and interface, at two sizes and in four shapes.
+.PHONY: bench-features
+bench-features: bench-weir
+	tools/setup.sh bench
+	PYTHONPATH=tests/bench/flink $$(tests/bench/duckdb/setup.sh) tests/bench/features/run.py --weir $(WEIR) $(if $(FEATURE),--features '$(FEATURE)') \
+		$(call option,shapes,$(SHAPES)) $(call option,engines,$(ENGINES)) $(call option,rows,$(ROWS)) $(if $(COUNTS),--counts) $(output)
 
 # STATE_MB is the state of each of three task managers. RESTORE=s3 restores it from S3 onto an empty disk.
 bench-recovery: bench-weir

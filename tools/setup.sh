@@ -43,6 +43,10 @@ if [ "${1:-build}" = package ]; then
   # For OpenSSL's build.
   want perl perl
 fi
+if [ "${1:-build}" = bench ]; then
+  want linux-perf perf
+  want valgrind valgrind
+fi
 if [[ "${1:-build}" =~ ^(bench|lint)$ ]]; then
   want openjdk-17-jdk-headless javac
   want maven mvn

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Apache Flink, its SQL gateway, the Kafka and Iceberg connectors, Avro, Parquet and the sources in the folders beside this file, into $WEIR_CACHE/flink-VERSION. About a minute;
+# Apache Flink, its SQL gateway, the Kafka, JDBC and Iceberg connectors, Avro, Parquet and the sources in the folders beside this file, into $WEIR_CACHE/flink-VERSION. About a minute;
 # afterwards only a changed source is compiled again. Flink comes from its PyPI wheels, the rest from Maven Central. Prints the folder.
 # With the argument "s3", also installs the S3 file system into s3-plugins/, for use as FLINK_PLUGINS_DIR.
 set -euo pipefail
@@ -65,6 +65,15 @@ install_iceberg() {
   touch "$DIR/iceberg"
 }
 
+# The JDBC connector names Flink 2.0, and works with 2.3.
+install_connectors() {
+  need mvn
+  for artifact in org.apache.flink:flink-sql-avro-confluent-registry:"$VERSION" org.apache.flink:flink-connector-jdbc-{core,postgres}:4.0.0-2.0 org.postgresql:postgresql:42.7.7; do
+    mvn -q -B dependency:copy -Dartifact="$artifact" -DoutputDirectory="$DIR/home/lib"
+  done
+  touch "$DIR/connectors"
+}
+
 # Presto's implementation is the one that Flink recommends for checkpoints.
 install_s3() {
   local plugin="$DIR/s3-plugins/s3-fs-presto"
@@ -77,6 +86,7 @@ install_s3() {
 [ -e "$DIR/whole" ] || install_flink >&2
 [ -e "$DIR/formats" ] || install_formats >&2
 [ -e "$DIR/iceberg" ] || install_iceberg >&2
+[ -e "$DIR/connectors" ] || install_connectors >&2
 compile_sources >&2
 [ "${1:-}" != s3 ] || install_s3 >&2
 echo "$DIR"

@@ -5,6 +5,7 @@
 mod applications;
 mod broker;
 mod cgroup;
+mod counters;
 mod figures;
 mod flink_cluster;
 mod large_state;

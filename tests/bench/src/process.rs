@@ -7,6 +7,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
+use nix::sys::signal::Signal;
 
 /// What Linux tells processes its clock's rate is (USER_HZ), whatever it really is.
 const TICKS_PER_SECOND: f64 = 100.0;
@@ -32,6 +33,11 @@ impl Process {
         self.0.kill()?;
         self.0.wait()?;
         Ok(())
+    }
+
+    /// Ends it as Ctrl-C does.
+    pub fn interrupt(&mut self) -> anyhow::Result<()> {
+        stop(&mut self.0, Signal::SIGINT)
     }
 
     /// Reads what it has used.
@@ -150,7 +156,7 @@ pub fn run(
             break Some(status);
         }
         if Instant::now() > deadline {
-            stop(&mut child)?;
+            stop(&mut child, Signal::SIGTERM)?;
             break None;
         }
         std::thread::sleep(Duration::from_millis(10));
@@ -164,10 +170,10 @@ pub fn run(
     }
 }
 
-/// SIGTERM first: a script that has started others stops them.
-fn stop(child: &mut Child) -> anyhow::Result<()> {
+/// Sends `signal` first: a script that has started others stops them.
+fn stop(child: &mut Child, signal: Signal) -> anyhow::Result<()> {
     let pid = nix::unistd::Pid::from_raw(i32::try_from(child.id())?);
-    nix::sys::signal::kill(pid, nix::sys::signal::Signal::SIGTERM).ok();
+    nix::sys::signal::kill(pid, signal).ok();
     let deadline = Instant::now() + Duration::from_secs(10);
     while child.try_wait()?.is_none() && Instant::now() < deadline {
         std::thread::sleep(Duration::from_millis(50));

@@ -63,6 +63,13 @@ impl Running {
 }
 
 impl Engine {
+    pub fn is_weir(self) -> bool {
+        matches!(
+            self,
+            Self::Weir | Self::WeirDistributed | Self::WeirTableApi
+        )
+    }
+
     pub fn runs(self, pipeline: Pipeline) -> bool {
         match self {
             Self::Weir => true,

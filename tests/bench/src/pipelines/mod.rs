@@ -14,6 +14,7 @@ mod run;
 
 use std::path::PathBuf;
 
+use crate::counters::AllocationProbes;
 use crate::{broker, figures, flink_cluster, roles};
 use clap::{Args, value_parser};
 
@@ -53,6 +54,9 @@ pub struct Options {
     /// Events before the first measurement.
     #[arg(long, default_value_t = 1_000_000, value_parser = value_parser!(u64).range(100..))]
     warm_up: u64,
+    /// Counts Weir's allocations. This needs root, and adds CPU time.
+    #[arg(long)]
+    allocations: bool,
     /// File for the figures.
     #[arg(long, default_value = "bench-pipelines.json")]
     output: PathBuf,
@@ -82,6 +86,9 @@ pub fn main(options: Options) -> anyhow::Result<()> {
         );
     }
     let mut outcomes: Vec<Outcome> = Vec::new();
+    let _probes = (options.allocations)
+        .then(|| AllocationProbes::add(&options.weir))
+        .transpose()?;
     broker::start(&options.root)?;
     let mut failures = 0;
     for &pipeline in &options.pipelines {

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::counters::Counts;
 use crate::table::{markdown, thousands};
 use serde::{Deserialize, Serialize};
 
@@ -19,6 +20,7 @@ pub struct Outcome {
     pub seconds: f64,
     pub cpu_seconds: f64,
     pub peak_rss_mb: f64,
+    pub counts: Counts,
     pub p50_ms: Option<f64>,
     pub p99_ms: Option<f64>,
 }
@@ -46,6 +48,9 @@ pub fn table(outcomes: &[Outcome]) -> String {
         "Peak memory (MB)",
         "p50 (ms)",
         "p99 (ms)",
+        "Instructions per event",
+        "Context switches per 1,000",
+        "Allocations per event",
     ];
     let mut sorted: Vec<_> = outcomes.iter().collect();
     sorted.sort_by_key(|outcome| (outcome.rate, outcome.pipeline, outcome.engine));
@@ -58,6 +63,10 @@ pub fn table(outcomes: &[Outcome]) -> String {
         let is_weir = |other: &&Outcome| {
             (other.pipeline, other.rate, other.engine)
                 == (outcome.pipeline, outcome.rate, Engine::Weir)
+        };
+        let per = |events: f64, count: Option<u64>| {
+            let count = count.filter(|_| outcome.events > 0);
+            cell(count.map(|count| events * count as f64 / outcome.events as f64))
         };
         let of_weir = outcomes
             .iter()
@@ -80,6 +89,9 @@ pub fn table(outcomes: &[Outcome]) -> String {
             thousands(outcome.peak_rss_mb),
             cell(outcome.p50_ms),
             cell(outcome.p99_ms),
+            per(1.0, outcome.counts.instructions),
+            per(1000.0, outcome.counts.context_switches),
+            per(1.0, outcome.counts.allocations),
         ]
     };
     markdown(&header, 2, &sorted.into_iter().map(row).collect::<Vec<_>>())

@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use crate::broker;
+use crate::counters::Counters;
 use crate::process::Usage;
 use crate::s3::S3Server;
 use anyhow::Context;
@@ -85,8 +86,8 @@ fn run_job(
         }
     }
     if pipeline == Pipeline::CdcJoin {
-        // Flink's default, so that both engines run the same operators.
-        let setting = "SET 'table.exec.source.cdc-events-duplicate' = 'false'";
+        // Weir's default, so that both engines give the same guarantee.
+        let setting = "SET 'table.exec.source.cdc-events-duplicate' = 'true'";
         statements.insert(0, setting.to_owned());
     }
     let mut running = engine.start(options, topics, &statements, directory.path(), s3.as_ref())?;
@@ -107,6 +108,7 @@ fn run_job(
         pipeline,
         engine,
         workers: running.workers.clone(),
+        counts_allocations: options.allocations && engine.is_weir(),
         input,
         results: Results {
             output,
@@ -123,6 +125,7 @@ struct Job<'a> {
     pipeline: Pipeline,
     engine: Engine,
     workers: Vec<Usage>,
+    counts_allocations: bool,
     input: Input<'a>,
     results: Results,
     oracle: Oracle,
@@ -186,6 +189,7 @@ impl Job<'_> {
         std::thread::sleep(write_wait.saturating_sub(prepared_from.elapsed()));
         self.each(Usage::reset_peak)?;
         eprintln!("{:?} on {:?}: {events} events", self.pipeline, self.engine);
+        let counters = Counters::start(&self.each(|usage| Ok(*usage))?, self.counts_allocations)?;
         let (cpu_before, start) = (self.total(Usage::cpu_seconds)?, Instant::now());
         let mut latencies = std::thread::scope(|scope| {
             let sender = scope.spawn(|| self.input.deliver(&self.phase, start));
@@ -207,6 +211,7 @@ impl Job<'_> {
             seconds: elapsed.as_secs_f64(),
             cpu_seconds: self.total(Usage::cpu_seconds)? - cpu_before,
             peak_rss_mb: self.total(Usage::peak_rss_mb)?,
+            counts: counters.finish()?,
             p50_ms: percentile_ms(&mut latencies, 50),
             p99_ms: percentile_ms(&mut latencies, 99),
         };

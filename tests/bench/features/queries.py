@@ -1,0 +1,23 @@
+"""The cases of queries.sql."""
+
+import re
+from pathlib import Path
+
+from case import Case, Script
+from data import Input
+
+
+def case(name: str, divisor: str, text: str) -> Case:
+    def script(table: Input) -> Script:
+        def repeated(template: re.Match[str]) -> str:
+            return ", ".join(f"{template[1].replace('@', column)} AS {column}" for column in table.payload)
+
+        *definitions, query = re.sub(r"\{([^}]*@[^}]*)\}", repeated, text.replace("{rows}", str(table.rows))).strip().split(";\n")
+        return Script(definitions, query)
+
+    return Case(name, script, divisor=int(divisor or 1))
+
+
+def cases() -> list[Case]:
+    parts = re.split(r"^-- (\w+/\S+) ?(\d*)\n", Path(__file__).with_name("queries.sql").read_text(), flags=re.MULTILINE)
+    return [case(*parts[start : start + 3]) for start in range(1, len(parts), 3)]
