@@ -17,6 +17,8 @@ const PAUSE_MS: i64 = 250;
 const ROWS_AFTER_PAUSE: usize = 256;
 /// A batch grows by one row for so many emitted ones. Empty queues take rows at once, which says little about the sink.
 const ROWS_PER_GROWTH: usize = 8;
+/// The same if a round of requests is slow. The time of a batch then shows what the consumer takes.
+const ROWS_PER_QUICK_GROWTH: usize = 2;
 /// So many of the smallest batches in a row reveal the cost that does not depend on the size.
 const PROBES: u32 = 4;
 /// One quick batch, such as a cached one, erases that estimate. It is taken again after so many slow ones.
@@ -121,6 +123,8 @@ impl QueueLimit {
 pub struct BatchLimit {
     throughput: Throughput,
     rows: usize,
+    /// The rows of one round of concurrent requests, or 0.
+    round_rows: usize,
     polled_ms: i64,
     emitted: usize,
     /// What a batch takes however small it is, as with a slow lookup or a scan of state.
@@ -133,6 +137,22 @@ pub struct BatchLimit {
 }
 
 impl BatchLimit {
+    /// For a consumer that makes concurrent requests for so many rows, which take no longer than one. Batches have whole rounds.
+    pub fn in_rounds(round_rows: usize) -> Self {
+        Self {
+            round_rows,
+            ..Self::default()
+        }
+    }
+
+    fn min_rows(&self) -> usize {
+        MIN_ROWS.max(self.round_rows)
+    }
+
+    fn has_fixed_cost(&self) -> bool {
+        2.0 * self.fixed_ms as f64 > TARGET_MS
+    }
+
     /// The most rows for the poll that follows.
     pub fn next_rows(&mut self, now_ms: i64) -> usize {
         let taken = std::mem::take(&mut self.emitted);
@@ -146,7 +166,7 @@ impl BatchLimit {
             self.estimate_fixed_cost(took_ms);
         }
         if self.is_probing_again() {
-            return MIN_ROWS;
+            return self.min_rows();
         }
         self.pause_ms = if taken > 0 {
             0
@@ -158,9 +178,18 @@ impl BatchLimit {
         }
         // Below twice the fixed cost, smaller batches lose more throughput than a barrier gains.
         let target_ms = TARGET_MS.max(2.0 * self.fixed_ms as f64);
-        let grown = self.rows.saturating_add(taken.div_ceil(ROWS_PER_GROWTH));
-        self.rows = self.throughput.within(target_ms).min(grown).max(MIN_ROWS);
-        self.rows
+        let per_row = if self.round_rows > 0 && self.has_fixed_cost() {
+            ROWS_PER_QUICK_GROWTH
+        } else {
+            ROWS_PER_GROWTH
+        };
+        let grown = self.rows.saturating_add(taken.div_ceil(per_row));
+        self.rows = self
+            .throughput
+            .within(target_ms)
+            .min(grown)
+            .max(self.min_rows());
+        self.rows.next_multiple_of(self.round_rows.max(1))
     }
 
     /// The poll has returned these rows.
@@ -177,16 +206,15 @@ impl BatchLimit {
         self.fixed_ms = self.fixed_ms.min(took_ms);
         let probes = std::mem::take(&mut self.probes) + 1;
         let fastest_ms = self.fastest_probe_ms.take().unwrap_or(took_ms).min(took_ms);
-        if self.rows > MIN_ROWS && !self.is_probing_again() {
+        if self.rows > self.min_rows() && !self.is_probing_again() {
             // A much higher cost leads to the smallest batches by itself.
             let is_near_target = (0.5..2.0).contains(&(took_ms as f64 / TARGET_MS));
-            let has_estimate = 2.0 * self.fixed_ms as f64 > TARGET_MS;
-            self.slow_batches += u32::from(is_near_target && !has_estimate);
+            self.slow_batches += u32::from(is_near_target && !self.has_fixed_cost());
             return;
         }
         if probes == PROBES {
             // Probes that are slower than the larger batches before them have met an outage.
-            if self.rows == MIN_ROWS || (fastest_ms as f64) < TARGET_MS {
+            if self.rows == self.min_rows() || (fastest_ms as f64) < TARGET_MS {
                 self.fixed_ms = fastest_ms;
             }
             self.slow_batches = 0;

@@ -1,5 +1,7 @@
 //! Operators that work with another system or process.
 
+use std::time::Duration;
+
 use weir_common::ids::CheckpointId;
 
 use crate::error::Result;
@@ -22,6 +24,12 @@ pub trait External {
     /// Collects the results of background work. Called at the start of each turn of the subtask.
     fn advance(&mut self, _: &mut Context<'_>) -> Result<()> {
         Ok(())
+    }
+
+    /// The subtask has found no work in this turn, so the operator sends on what it has gathered. If it cannot do that yet, it
+    /// returns how soon it needs another turn.
+    fn release(&mut self) -> Result<Option<Duration>> {
+        Ok(None)
     }
 
     /// A checkpoint has completed on all subtasks. Returns the commits that it allows.

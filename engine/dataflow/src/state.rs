@@ -24,6 +24,9 @@ pub const LATENESS_LIST: &str = "lateness";
 /// The list of a join that says by which columns its inputs are stored. Without it, a restore checks the key of each entry.
 pub const PRIMARY_KEYS_LIST: &str = "primary-keys";
 
+/// The list of a keyed operator that says which keys have had large rows. It only decides how many keys are processed together.
+pub const WEIGHTS_LIST: &str = "weights";
+
 /// The list of a source that has one item per split.
 pub const SPLITS_LIST: &str = "splits";
 
@@ -41,6 +44,7 @@ pub fn holds_state(list: &weir_proto::v1::OperatorState) -> bool {
             FIRST_SPLITS_LIST,
             LATENESS_LIST,
             PRIMARY_KEYS_LIST,
+            WEIGHTS_LIST,
         ]
         .contains(&list.name.as_str())
 }

@@ -251,6 +251,10 @@ impl External for SinkOperator {
         self.writer.can_prepare()
     }
 
+    fn release(&mut self) -> Result<Option<Duration>> {
+        self.writer.release()
+    }
+
     fn checkpoint_completed(&mut self, checkpoint: CheckpointId) -> Result<Option<Deferred<()>>> {
         let Some(committer) = self.writer.committer() else {
             return Ok(None);

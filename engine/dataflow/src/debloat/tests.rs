@@ -161,3 +161,26 @@ fn a_cached_batch_does_not_keep_the_batches_of_a_slow_lookup_small() {
     }
     assert!((400..600).contains(&limit.rows), "{limit:?}");
 }
+
+#[test]
+fn concurrent_requests_are_used_from_the_first_batch_on() {
+    for mut job in Job::all() {
+        job.source = BatchLimit::in_rounds(100);
+        let run = job.run(12, |rows| rows.div_ceil(100) * 1000);
+        assert!(run.written >= 1000, "seed {}: {run:?}", job.seed);
+    }
+}
+
+#[test]
+fn a_query_with_many_keys_is_filled_within_twenty_round_trips() {
+    for mut job in Job::all() {
+        job.source = BatchLimit::in_rounds(100);
+        job.run(20, |rows| rows.div_ceil(2048) * 1000);
+        assert!(
+            job.source.rows >= 2048,
+            "seed {}: {:?}",
+            job.seed,
+            job.source
+        );
+    }
+}

@@ -3,7 +3,8 @@
 use arrow::datatypes::SchemaRef;
 use weir_dataflow::schema::decode_schema;
 use weir_dataflow::state::{
-    EVENT_TIME_LIST, FIRST_SPLITS_LIST, LAYOUT_LIST, PRIMARY_KEYS_LIST, TIMERS_LIST, holds_state,
+    EVENT_TIME_LIST, FIRST_SPLITS_LIST, LAYOUT_LIST, PRIMARY_KEYS_LIST, TIMERS_LIST, WEIGHTS_LIST,
+    holds_state,
 };
 use weir_dataflow::{Error, Result};
 use weir_proto::v1;
@@ -209,6 +210,7 @@ fn operator(
                 EVENT_TIME_LIST,
                 FIRST_SPLITS_LIST,
                 PRIMARY_KEYS_LIST,
+                WEIGHTS_LIST,
             ]
             .contains(name)
         })
