@@ -135,7 +135,7 @@ fn writer<'a>(array: &'a dyn Array, from: &LogicalType, casting: Casting) -> Res
             Box::new(move |row, out| {
                 let _ = match std::str::from_utf8(array.value(row)) {
                     Ok(text) => out.write_str(text),
-                    Err(_) => write!(out, "x'{}'", hex::encode(array.value(row))),
+                    Err(_) => write!(out, "x'{}'", const_hex::encode(array.value(row))),
                 };
             })
         }

@@ -12,7 +12,7 @@ use arrow::datatypes::{DataType, Field, Schema};
 use datafusion_common::{Result, internal_datafusion_err};
 use datafusion_expr::Operator;
 use datafusion_physical_expr::expressions::{
-    BinaryExpr, CastExpr, Column, IsNotNullExpr, IsNullExpr, NotExpr,
+    BinaryExpr, CastExpr, Column, InListExpr, IsNotNullExpr, IsNullExpr, NotExpr,
 };
 
 use super::build::literal;
@@ -85,6 +85,10 @@ pub(super) fn is_cheap(expr: &Expr) -> bool {
                 without_wrapping(function.sql_name()),
                 "__plus" | "__minus" | "__times" | NEGATE
             ),
+            // Skipping rows means copying the texts of the others.
+            Kind::Call(function) if function.sql_name() == "__like" => {
+                node.operands.iter().skip(1).all(|it| literal(it).is_some())
+            }
             kind => matches!(kind, Kind::Connective(_) | Kind::Float(..)),
         },
         None => match expr.downcast_ref::<BinaryExpr>() {
@@ -96,6 +100,7 @@ pub(super) fn is_cheap(expr: &Expr) -> bool {
                 literal(expr).is_some()
                     || expr.is::<Column>()
                     || expr.is::<CastExpr>()
+                    || expr.is::<InListExpr>()
                     || expr.is::<NotExpr>()
                     || expr.is::<IsNullExpr>()
                     || expr.is::<IsNotNullExpr>()

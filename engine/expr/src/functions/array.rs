@@ -2,19 +2,21 @@
 //! NULL elements are equal to each other.
 
 use std::cmp::Ordering;
-use std::collections::HashSet;
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray, ListArray, UInt32Array, new_null_array};
-use arrow::buffer::{NullBuffer, OffsetBuffer, ScalarBuffer};
-use arrow::compute::{concat, take};
+use arrow::array::{
+    Array, ArrayRef, AsArray, ListArray, UInt32Array, make_comparator, new_null_array,
+};
+use arrow::buffer::{NullBuffer, OffsetBuffer};
+use arrow::compute::{SortOptions, concat, take};
 use arrow::datatypes::{DataType, Field, Int32Type};
-use arrow::row::{Row, RowConverter, Rows, SortField};
+use arrow::row::{RowConverter, Rows, SortField};
 use datafusion_common::{Result, internal_datafusion_err, internal_err};
 use std::ops::Range;
 use weir_dataflow::types::{LogicalField, LogicalType};
 
 use super::call::{Call, booleans, numbers, put, texts};
+use super::elements::{Chosen, Distinct};
 use super::function::Function;
 use super::params::{Argument, Param, Returns};
 use crate::cast::{OnError, cast_array};
@@ -54,7 +56,7 @@ pub(super) fn functions() -> Vec<Function> {
         .variadic()
         .gathering()
         .strict(),
-        Function::new("ARRAY_UNION", TWO, Returns::Common, union).strict(),
+        Function::new("ARRAY_UNION", TWO, Returns::Common, distinct).strict(),
         Function::new("ARRAY_INTERSECT", TWO, Returns::Common, |call| {
             keep(call, true)
         })
@@ -86,10 +88,9 @@ fn element(arguments: &[Argument]) -> Result<LogicalType> {
     })
 }
 
-/// The elements of all arguments, one behind the other, as comparable rows.
+/// The elements of all arguments, one behind the other.
 struct Pool {
     values: ArrayRef,
-    rows: Rows,
     parts: Vec<Part>,
 }
 
@@ -101,12 +102,12 @@ struct Part {
 }
 
 impl Pool {
-    /// Of lists, and of single elements that stand beside them.
-    fn new(call: &Call) -> Result<Self> {
+    /// Of the first `count` arguments: lists, and single elements that stand beside them.
+    fn new(call: &Call, count: usize) -> Result<Self> {
         let mut arrays: Vec<ArrayRef> = Vec::new();
         let mut parts = Vec::new();
         let mut base = 0;
-        for index in 0..call.len() {
+        for index in 0..count {
             let array = call.array(index)?;
             let (values, offsets) = match array.as_list_opt::<i32>() {
                 Some(list) if index == 0 || is_same_list(call, index)? => {
@@ -128,14 +129,17 @@ impl Pool {
             [_] => Arc::clone(&arrays[0]),
             many => concat(many)?,
         };
-        let keys = float::equality_keys(&values, 0)?;
-        let converter = RowConverter::new(vec![SortField::new(keys.data_type().clone())])?;
-        let rows = converter.convert_columns(&[keys])?;
-        Ok(Self {
-            values,
-            rows,
-            parts,
-        })
+        Ok(Self { values, parts })
+    }
+
+    /// A row for each element, which is equal to another where SQL's `=` holds.
+    fn keys(&self) -> Result<Rows> {
+        encoded(float::equality_keys(&self.values, 0)?)
+    }
+
+    /// A row for each element, in their order. NULL is first, -0.0 before 0.0, and NaN last.
+    fn ranks(&self) -> Result<Rows> {
+        encoded(float::with_canonical_nan(Arc::clone(&self.values)))
     }
 
     /// The places of a list's elements; `None` for a NULL list.
@@ -153,29 +157,21 @@ impl Pool {
         self.parts[part].base + row
     }
 
-    fn row(&self, place: usize) -> Row<'_> {
-        self.rows.row(place)
-    }
-
     /// Lists of chosen elements; `None` makes a NULL.
     fn lists(
         &self,
         call: &Call,
-        mut choose: impl FnMut(usize, &mut Vec<u32>) -> Option<()>,
+        choose: impl FnMut(usize, &mut Vec<u32>) -> Option<()>,
     ) -> Result<ArrayRef> {
         let DataType::List(item) = &call.returns else {
             return Ok(new_null_array(&call.returns, call.rows));
         };
-        let mut places = Vec::new();
-        let mut offsets = vec![0i32];
-        let mut valid = Vec::with_capacity(call.rows);
-        for row in 0..call.rows {
-            valid.push(choose(row, &mut places).is_some());
-            offsets.push(places.len() as i32);
-        }
-        let values = take(&self.values, &UInt32Array::from(places), None)?;
-        let offsets = OffsetBuffer::new(ScalarBuffer::from(offsets));
-        let nulls = Some(NullBuffer::from(valid));
+        let Chosen {
+            offsets,
+            places,
+            nulls,
+        } = Chosen::new(call.rows, choose);
+        let values = take(&self.values, &places, None)?;
         Ok(Arc::new(ListArray::try_new(
             Arc::clone(item),
             offsets,
@@ -185,26 +181,38 @@ impl Pool {
     }
 }
 
+fn encoded(values: ArrayRef) -> Result<Rows> {
+    let converter = RowConverter::new(vec![SortField::new(values.data_type().clone())])?;
+    Ok(converter.convert_columns(&[values])?)
+}
+
 /// Whether an argument is a list like the first one, not an element that is itself a list.
 fn is_same_list(call: &Call, index: usize) -> Result<bool> {
     Ok(call.data_type(0)?.equals_datatype(call.data_type(index)?))
 }
 
 fn contains(call: &Call) -> Result<ArrayRef> {
-    let pool = Pool::new(call)?;
-    booleans(call.rows, |row| {
-        let wanted = pool.row(pool.single(1, row));
-        Some(pool.list(0, row)?.any(|place| pool.row(place) == wanted))
-    })
+    let position = positions(call)?;
+    booleans(call.rows, |row| Some(position(row)? > 0))
 }
 
 fn position(call: &Call) -> Result<ArrayRef> {
-    let pool = Pool::new(call)?;
-    numbers::<Int32Type>(call.rows, |row| {
-        let wanted = pool.row(pool.single(1, row));
+    numbers::<Int32Type>(call.rows, positions(call)?)
+}
+
+/// Where the second argument is in a row's list, from 1, or else 0.
+fn positions(call: &Call) -> Result<impl Fn(usize) -> Option<i32>> {
+    let (pool, (wanted, is_constant)) = (Pool::new(call, 1)?, call.raw(1)?);
+    let known = float::equality_keys(&pool.values, 0)?;
+    let wanted = float::equality_keys(wanted, known.len())?;
+    let is_list = pool.parts[0].offsets.is_some();
+    let compare = is_list.then(|| make_comparator(&known, &wanted, SortOptions::default()));
+    let compare = compare.transpose()?;
+    Ok(move |row| {
+        let (compare, wanted) = (compare.as_ref()?, if is_constant { 0 } else { row });
         let found = pool
             .list(0, row)?
-            .position(|place| pool.row(place) == wanted);
+            .position(|place| compare(place, wanted).is_eq());
         Some(found.map_or(0, |index| index as i32 + 1))
     })
 }
@@ -221,7 +229,7 @@ fn longer(arguments: &[Argument]) -> Result<LogicalType> {
 }
 
 fn insert(call: &Call, behind: bool) -> Result<ArrayRef> {
-    let pool = Pool::new(call)?;
+    let pool = Pool::new(call, 2)?;
     pool.lists(call, |row, out| {
         let list = pool.list(0, row)?.map(|place| place as u32);
         let one = pool.single(1, row) as u32;
@@ -237,31 +245,37 @@ fn insert(call: &Call, behind: bool) -> Result<ArrayRef> {
 }
 
 fn remove(call: &Call) -> Result<ArrayRef> {
-    let pool = Pool::new(call)?;
+    let pool = Pool::new(call, 2)?;
+    let keys = pool.keys()?;
     pool.lists(call, |row, out| {
-        let unwanted = pool.row(pool.single(1, row));
+        let unwanted = keys.row(pool.single(1, row));
         let rest = pool
             .list(0, row)?
-            .filter(|place| pool.row(*place) != unwanted);
+            .filter(|place| keys.row(*place) != unwanted);
         out.extend(rest.map(|place| place as u32));
         Some(())
     })
 }
 
+/// The first occurrence of each element in any argument.
 fn distinct(call: &Call) -> Result<ArrayRef> {
-    let pool = Pool::new(call)?;
+    let pool = Pool::new(call, call.len())?;
+    let keys = pool.keys()?;
+    let mut seen = Distinct::new();
     pool.lists(call, |row, out| {
-        let mut seen = HashSet::new();
-        let first = pool
-            .list(0, row)?
-            .filter(|place| seen.insert(pool.row(*place)));
-        out.extend(first.map(|place| place as u32));
+        seen.clear();
+        for part in 0..call.len() {
+            let first = pool
+                .list(part, row)?
+                .filter(|place| seen.insert(keys.row(*place)).is_none());
+            out.extend(first.map(|place| place as u32));
+        }
         Some(())
     })
 }
 
 fn reverse(call: &Call) -> Result<ArrayRef> {
-    let pool = Pool::new(call)?;
+    let pool = Pool::new(call, 1)?;
     pool.lists(call, |row, out| {
         out.extend(pool.list(0, row)?.rev().map(|place| place as u32));
         Some(())
@@ -274,44 +288,20 @@ fn slice(call: &Call) -> Result<ArrayRef> {
         call.primitive::<Int32Type>(1)?,
         call.optional::<Int32Type>(2)?,
     );
-    let list = call.array(0)?;
-    let Some(list) = list.as_list_opt::<i32>() else {
-        return Ok(new_null_array(&call.returns, call.rows));
-    };
-    let DataType::List(item) = &call.returns else {
-        return internal_err!("the result type of ARRAY_SLICE must be an ARRAY");
-    };
-    let (mut places, mut offsets, mut valid) = (Vec::new(), vec![0i32], Vec::new());
-    for row in 0..call.rows {
-        let size = if list.is_null(row) {
-            0
-        } else {
-            i64::from(list.value_length(row))
+    let pool = Pool::new(call, 1)?;
+    pool.lists(call, |row, out| {
+        let list = pool.list(0, row)?;
+        let size = list.len() as i64;
+        let place = |index: i32| match index {
+            0 => 1,
+            1.. => i64::from(index),
+            _ => size + i64::from(index) + 1,
         };
-        let to_row = to.as_ref().map_or(Some(size as i32), |to| to.get(row));
-        let bounds = from.get(row).zip(to_row).filter(|_| list.is_valid(row));
-        valid.push(bounds.is_some());
-        if let Some((from, to)) = bounds {
-            let place = |index: i32| match index {
-                0 => 1,
-                1.. => i64::from(index),
-                _ => size + i64::from(index) + 1,
-            };
-            let (first, last) = (place(from).max(1), place(to).min(size));
-            let start = i64::from(list.value_offsets()[row]);
-            places.extend((first..=last).map(|index| (start + index - 1) as u32));
-        }
-        offsets.push(places.len() as i32);
-    }
-    let values = take(list.values(), &UInt32Array::from(places), None)?;
-    let offsets = OffsetBuffer::new(ScalarBuffer::from(offsets));
-    let nulls = Some(NullBuffer::from(valid));
-    Ok(Arc::new(ListArray::try_new(
-        Arc::clone(item),
-        offsets,
-        values,
-        nulls,
-    )?))
+        let to = to.as_ref().map_or(Some(size as i32), |to| to.get(row))?;
+        let (first, last) = (place(from.get(row)?).max(1), place(to).min(size));
+        out.extend((first..=last).map(|index| (list.start as i64 + index - 1) as u32));
+        Some(())
+    })
 }
 
 /// ARRAY_SORT(array[, ascending[, nulls first]]); NULLs are first of ascending ones unless told otherwise.
@@ -322,22 +312,8 @@ fn sort(call: &Call) -> Result<ArrayRef> {
             .transpose()
     };
     let (ascending, nulls_first) = (flag(1)?, flag(2)?);
-    let array = call.array(0)?;
-    let Some(list) = array.as_list_opt::<i32>() else {
-        return Ok(new_null_array(&call.returns, call.rows));
-    };
-    let converter = RowConverter::new(vec![SortField::new(list.value_type())])?;
-    let rows =
-        converter.convert_columns(&[float::with_canonical_nan(Arc::clone(list.values()))])?;
-    let pool = Pool {
-        values: Arc::clone(list.values()),
-        rows,
-        parts: vec![Part {
-            base: 0,
-            offsets: Some(list.offsets().clone()),
-            nulls: list.nulls().cloned(),
-        }],
-    };
+    let pool = Pool::new(call, 1)?;
+    let ranks = pool.ranks()?;
     pool.lists(call, |row, out| {
         let ascending = ascending
             .as_ref()
@@ -346,54 +322,45 @@ fn sort(call: &Call) -> Result<ArrayRef> {
             Some(flag) => flag.get(row)?,
             None => ascending,
         };
-        let (nulls, mut present): (Vec<usize>, Vec<usize>) = pool
-            .list(0, row)?
-            .partition(|place| pool.values.is_null(*place));
-        present.sort_by(|a, b| pool.row(*a).cmp(&pool.row(*b)));
+        let start = out.len();
+        out.extend(pool.list(0, row)?.map(|place| place as u32));
+        let sorted = &mut out[start..];
+        sorted.sort_by_key(|place| ranks.row(*place as usize));
+        let nulls = sorted.partition_point(|place| pool.values.is_null(*place as usize));
         if !ascending {
-            present.reverse();
+            sorted[nulls..].reverse();
         }
-        let as_place = |place: usize| place as u32;
-        if nulls_first {
-            out.extend(nulls.into_iter().chain(present).map(as_place));
-        } else {
-            out.extend(present.into_iter().chain(nulls).map(as_place));
+        if !nulls_first {
+            sorted.rotate_left(nulls);
         }
         Some(())
     })
 }
 
 fn concatenate(call: &Call) -> Result<ArrayRef> {
-    let pool = Pool::new(call)?;
+    let pool = Pool::new(call, call.len())?;
     pool.lists(call, |row, out| {
-        let lists: Option<Vec<_>> = (0..call.len()).map(|part| pool.list(part, row)).collect();
-        out.extend(lists?.into_iter().flatten().map(|place| place as u32));
-        Some(())
-    })
-}
-
-fn union(call: &Call) -> Result<ArrayRef> {
-    let pool = Pool::new(call)?;
-    pool.lists(call, |row, out| {
-        let both = pool.list(0, row)?.chain(pool.list(1, row)?);
-        let mut seen = HashSet::new();
-        out.extend(
-            both.filter(|place| seen.insert(pool.row(*place)))
-                .map(|place| place as u32),
-        );
+        for part in 0..call.len() {
+            out.extend(pool.list(part, row)?.map(|place| place as u32));
+        }
         Some(())
     })
 }
 
 /// The distinct elements of the first that are (or are not) in the second.
 fn keep(call: &Call, wanted: bool) -> Result<ArrayRef> {
-    let pool = Pool::new(call)?;
+    let pool = Pool::new(call, 2)?;
+    let keys = pool.keys()?;
+    let (mut second, mut seen) = (Distinct::new(), Distinct::new());
     pool.lists(call, |row, out| {
-        let second: HashSet<Row> = pool.list(1, row)?.map(|place| pool.row(place)).collect();
-        let mut seen = HashSet::new();
+        second.clear();
+        seen.clear();
+        for place in pool.list(1, row)? {
+            second.insert(keys.row(place));
+        }
         let kept = pool.list(0, row)?.filter(|place| {
-            let element = pool.row(*place);
-            second.contains(&element) == wanted && seen.insert(element)
+            let element = keys.row(*place);
+            second.contains(&element) == wanted && seen.insert(element).is_none()
         });
         out.extend(kept.map(|place| place as u32));
         Some(())
@@ -405,19 +372,14 @@ fn extreme(call: &Call, largest: bool) -> Result<ArrayRef> {
     if matches!(call.data_type(0)?, DataType::Null) {
         return Ok(new_null_array(&call.returns, call.rows));
     }
-    let pool = Pool::new(call)?;
-    let floats = float::is_float(pool.values.data_type());
-    let canonical = || float::doubles(&float::with_canonical_nan(pool.values.clone()));
-    let floats = floats.then(canonical).transpose()?;
+    let pool = Pool::new(call, 1)?;
+    let ranks = pool.ranks()?;
     let wanted = if largest {
         Ordering::Greater
     } else {
         Ordering::Less
     };
-    let beats = |next: usize, best: usize| match &floats {
-        Some(floats) => floats.value(next).total_cmp(&floats.value(best)) == wanted,
-        None => pool.row(next).cmp(&pool.row(best)) == wanted,
-    };
+    let beats = |next: usize, best: usize| ranks.row(next).cmp(&ranks.row(best)) == wanted;
     let places: UInt32Array = (0..call.rows)
         .map(|row| {
             let present = pool

@@ -271,24 +271,47 @@ pub(crate) fn substrings<'a>(
 ) -> Result<ArrayRef> {
     const BLOCK: usize = 32;
     let source = text.array.value_data();
-    let room = size::room();
-    let mut validity = Validity::new(rows);
-    let mut bytes = Vec::with_capacity(rows * 8 + BLOCK);
-    let mut offsets = vec![0; rows + 1];
-    for (row, offset) in offsets[1..].iter_mut().enumerate() {
-        let found = text.get(row).and_then(|text| part(row, text));
-        let found = validity.unwrap_or_mark(row, found);
-        let end = bytes.len() + found.len();
-        if end > room {
-            size::check(end)?;
-        }
+    byte_texts(rows, |row, out| {
+        let found = part(row, text.get(row)?)?;
+        let end = out.len() + found.len();
         // Copying a whole block and dropping the excess avoids a branch on the length.
         let start = found.as_ptr().addr().wrapping_sub(source.as_ptr().addr());
         match source.get(start..).and_then(<[u8]>::first_chunk::<BLOCK>) {
-            Some(block) if found.len() <= BLOCK => bytes.extend_from_slice(block),
-            _ => bytes.extend_from_slice(found.as_bytes()),
+            Some(block) if found.len() <= BLOCK => out.extend_from_slice(block),
+            _ => out.extend_from_slice(found.as_bytes()),
         }
+        out.truncate(end);
+        Some(Ok(()))
+    })
+}
+
+/// As [`try_texts`], for a kernel that appends UTF-8 as bytes, which are validated all at once.
+/// What a NULL row has appended is dropped. A row's size is checked only afterwards.
+#[inline]
+pub(crate) fn byte_texts(
+    rows: usize,
+    mut write: impl FnMut(usize, &mut Vec<u8>) -> Option<Result<()>>,
+) -> Result<ArrayRef> {
+    let room = size::room();
+    let mut validity = Validity::new(rows);
+    let mut bytes = Vec::with_capacity(rows * 8 + 32);
+    let mut offsets = vec![0; rows + 1];
+    for (row, offset) in offsets[1..].iter_mut().enumerate() {
+        let start = bytes.len();
+        if row == SAMPLED_ROWS {
+            bytes.reserve(estimated_bytes(start, rows).saturating_sub(start));
+        }
+        let written = write(row, &mut bytes).transpose()?;
+        let end = if written.is_some() {
+            bytes.len()
+        } else {
+            start
+        };
+        validity.unwrap_or_mark(row, written);
         bytes.truncate(end);
+        if end > room {
+            size::check(end)?;
+        }
         *offset = i32::try_from(end).map_err(|_| ArrowError::OffsetOverflowError(end))?;
     }
     let (offsets, bytes) = (OffsetBuffer::new(offsets.into()), Buffer::from_vec(bytes));
@@ -299,14 +322,24 @@ pub(crate) fn substrings<'a>(
     )?))
 }
 
+/// Appends `length` bytes, for the caller to fill.
+pub(crate) fn extended(out: &mut Vec<u8>, length: usize) -> &mut [u8] {
+    let start = out.len();
+    out.resize(start + length, 0);
+    &mut out[start..]
+}
+
+fn estimated_bytes(sampled: usize, rows: usize) -> usize {
+    ((sampled + sampled / 8).saturating_mul(rows) / SAMPLED_ROWS).min(ESTIMATED_BYTES)
+}
+
 /// Moves the first rows to a builder that probably holds all `rows` without growing.
 fn presized(mut sample: StringBuilder, rows: usize) -> Result<StringBuilder> {
-    let bytes = sample.values_slice().len();
-    let estimate = (bytes + bytes / 8).saturating_mul(rows) / SAMPLED_ROWS;
-    if estimate <= sample.values_capacity() || bytes > ESTIMATED_BYTES {
+    let estimate = estimated_bytes(sample.values_slice().len(), rows);
+    if estimate <= sample.values_capacity() {
         return Ok(sample);
     }
-    let mut builder = StringBuilder::with_capacity(rows, estimate.min(ESTIMATED_BYTES));
+    let mut builder = StringBuilder::with_capacity(rows, estimate);
     builder.append_array(&sample.finish())?;
     Ok(builder)
 }

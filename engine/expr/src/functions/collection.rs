@@ -12,11 +12,10 @@ use arrow::datatypes::{DataType, Fields, Int32Type};
 use arrow::row::{RowConverter, SortField};
 use datafusion_common::{Result, exec_err, internal_err, plan_err};
 use std::cmp::Ordering;
-use std::collections::HashMap;
-use std::collections::hash_map::Entry;
 use weir_dataflow::types::{LogicalField, LogicalType};
 
 use super::call::{Call, numbers};
+use super::elements::{Chosen, Distinct};
 use super::function::Function;
 use super::params::{Argument, Param, Returns};
 use crate::exec::float;
@@ -105,9 +104,10 @@ fn array(call: &Call) -> Result<ArrayRef> {
 /// Row by row: the first row of all columns, the second row of all columns ...
 fn interleaved(columns: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
     let arrays: Vec<&dyn Array> = columns.iter().map(AsRef::as_ref).collect();
-    let places: Vec<(usize, usize)> = (0..rows)
-        .flat_map(|row| (0..columns.len()).map(move |column| (column, row)))
-        .collect();
+    let mut places = Vec::with_capacity(rows * columns.len());
+    for row in 0..rows {
+        places.extend((0..columns.len()).map(|column| (column, row)));
+    }
     Ok(interleave(&arrays, &places)?)
 }
 
@@ -274,7 +274,7 @@ fn item(call: &Call) -> Result<ArrayRef> {
                 .collect();
             Ok(take(list.values(), &places, None)?)
         }
-        DataType::Map(..) => map_item(collection.as_map(), &call.array(1)?),
+        DataType::Map(..) => map_item(collection.as_map(), call.raw(1)?),
         DataType::Struct(_) => {
             let index = call.primitive::<Int32Type>(1)?.get(0).unwrap_or(1);
             Ok(Arc::clone(
@@ -285,20 +285,21 @@ fn item(call: &Call) -> Result<ArrayRef> {
     }
 }
 
-fn map_item(map: &MapArray, keys: &ArrayRef) -> Result<ArrayRef> {
+fn map_item(map: &MapArray, (keys, is_constant): (&ArrayRef, bool)) -> Result<ArrayRef> {
     let known = float::equality_keys(map.keys(), 0)?;
     let wanted = float::equality_keys(keys, known.len())?;
     let compare = make_comparator(&known, &wanted, SortOptions::default())?;
     let places: UInt32Array = (0..map.len())
         .map(|row| {
-            if map.is_null(row) || keys.is_null(row) {
+            let key = if is_constant { 0 } else { row };
+            if map.is_null(row) || keys.is_null(key) {
                 return None;
             }
             let range = map.value_offsets()[row] as usize..map.value_offsets()[row + 1] as usize;
             // A later entry of the same key is the one that counts.
             let found = range
                 .rev()
-                .find(|place| compare(*place, row) == Ordering::Equal);
+                .find(|place| compare(*place, key) == Ordering::Equal);
             found.map(|place| place as u32)
         })
         .collect();
@@ -469,39 +470,29 @@ fn map_union(call: &Call) -> Result<ArrayRef> {
     let (keys, values) = (concat(&keys)?, concat(&values)?);
     let converter = RowConverter::new(vec![SortField::new(keys.data_type().clone())])?;
     let comparable = converter.convert_columns(&[Arc::clone(&keys)])?;
-    let (mut places, mut offsets, mut valid) = (Vec::new(), vec![0i32], Vec::new());
-    for row in 0..call.rows {
-        let mut latest = HashMap::new();
+    let mut seen = Distinct::new();
+    let Chosen {
+        offsets,
+        places,
+        nulls,
+    } = Chosen::new(call.rows, |row, places| {
+        seen.clear();
         let (start, mut base) = (places.len(), 0);
         for map in &maps {
+            map.is_valid(row).then_some(())?;
             let range = map.value_offsets()[row] as usize..map.value_offsets()[row + 1] as usize;
             for place in range.map(|place| base + place) {
-                match latest.entry(comparable.row(place)) {
-                    Entry::Occupied(slot) => places[*slot.get()] = place as u32,
-                    Entry::Vacant(slot) => {
-                        slot.insert(places.len());
-                        places.push(place as u32);
-                    }
+                match seen.insert(comparable.row(place)) {
+                    Some(first) => places[start + first] = place as u32,
+                    None => places.push(place as u32),
                 }
             }
             base += map.keys().len();
         }
-        valid.push(maps.iter().all(|map| map.is_valid(row)));
-        if valid.last() == Some(&false) {
-            places.truncate(start);
-        }
-        offsets.push(places.len() as i32);
-    }
-    let places = UInt32Array::from(places);
+        Some(())
+    });
     let (keys, values) = (take(&keys, &places, None)?, take(&values, &places, None)?);
-    let offsets = OffsetBuffer::new(ScalarBuffer::from(offsets));
-    map_array(
-        &call.returns,
-        offsets,
-        keys,
-        values,
-        Some(NullBuffer::from(valid)),
-    )
+    map_array(&call.returns, offsets, keys, values, nulls)
 }
 
 #[cfg(test)]

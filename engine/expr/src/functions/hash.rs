@@ -2,18 +2,19 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray, BinaryBuilder, StringBuilder};
+use arrow::array::{Array, ArrayRef, AsArray, BinaryBuilder};
 use arrow::datatypes::{DataType, Int32Type, Int64Type};
 use base64::Engine as _;
-use base64::alphabet::STANDARD as STANDARD_ALPHABET;
-use base64::engine::DecodePaddingMode;
-use base64::engine::general_purpose::{GeneralPurpose, GeneralPurposeConfig, STANDARD};
+use base64::engine::general_purpose::PAD;
+use base64::engine::{DecodePaddingMode, Simd};
 use datafusion_common::{Result, exec_err, plan_err};
+use rand::RngExt as _;
 use sha2::Digest;
 use std::fmt::Write as _;
+use uuid::fmt::Hyphenated;
 use weir_dataflow::types::LogicalType;
 
-use super::call::{Call, put, texts, try_texts};
+use super::call::{Call, byte_texts, extended, texts};
 use super::function::{Function, Kernel};
 use super::params::{Argument, Param, Returns};
 use super::parsed::Parsed;
@@ -51,27 +52,21 @@ pub(super) fn functions() -> Vec<Function> {
     ]
 }
 
-fn put_digest<D: Digest>(out: &mut StringBuilder, bytes: &[u8]) {
+fn put_digest<D: Digest>(out: &mut Vec<u8>, bytes: &[u8]) -> Option<Result<()>> {
     let digest = D::digest(bytes);
-    let mut buffer = [0; 128];
-    let digits = &mut buffer[..2 * digest.len()];
-    if hex::encode_to_slice(digest, digits).is_ok() {
-        put(out, str::from_utf8(digits).unwrap_or_default());
-    }
+    let digits = extended(out, 2 * digest.len());
+    const_hex::encode_to_slice(digest, digits).ok().map(Ok)
 }
 
 fn digests<D: Digest>(call: &Call) -> Result<ArrayRef> {
     let source = bytes_of(call, 0)?;
-    texts(call.rows, |row, out| {
-        put_digest::<D>(out, source(row)?);
-        Some(())
-    })
+    byte_texts(call.rows, |row, out| put_digest::<D>(out, source(row)?))
 }
 
 fn sha2(call: &Call) -> Result<ArrayRef> {
     let (source, bits) = (bytes_of(call, 0)?, call.primitive::<Int32Type>(1)?);
     let digests = Parsed::new(bits.constant, |row| {
-        let put: fn(&mut StringBuilder, &[u8]) = match bits.get(row)? {
+        let put: fn(&mut Vec<u8>, &[u8]) -> Option<Result<()>> = match bits.get(row)? {
             224 => put_digest::<sha2::Sha224>,
             256 | 0 => put_digest::<sha2::Sha256>,
             384 => put_digest::<sha2::Sha384>,
@@ -84,38 +79,32 @@ fn sha2(call: &Call) -> Result<ArrayRef> {
         };
         Some(Ok(put))
     })?;
-    try_texts(call.rows, |row, out| {
+    byte_texts(call.rows, |row, out| {
         let bytes = source(row)?;
-        digests.with(row, |put| {
-            put(out, bytes);
-            Some(Ok(()))
-        })
+        digests.with(row, |put| put(out, bytes))
     })
 }
 
 fn to_base64(call: &Call) -> Result<ArrayRef> {
-    let source = bytes_of(call, 0)?;
-    texts(call.rows, |row, out| {
-        put(out, &STANDARD.encode(source(row)?));
-        Some(())
+    let (source, engine) = (bytes_of(call, 0)?, Simd::standard(PAD));
+    byte_texts(call.rows, |row, out| {
+        let bytes = source(row)?;
+        let digits = extended(out, bytes.len().div_ceil(3) * 4);
+        engine.encode_slice(bytes, digits).ok().map(|_| Ok(()))
     })
 }
 
 /// Padding may be missing; bytes that are no base64 give NULL.
 fn from_base64(call: &Call) -> Result<ArrayRef> {
-    let config =
-        GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent);
-    let engine = GeneralPurpose::new(&STANDARD_ALPHABET, config);
+    let engine = Simd::standard(PAD.with_decode_padding_mode(DecodePaddingMode::Indifferent));
     let source = bytes_of(call, 0)?;
-    try_texts(call.rows, |row, out| {
-        let bytes = engine.decode(source(row)?).ok()?;
-        let Ok(text) = str::from_utf8(&bytes) else {
-            return Some(exec_err!(
-                "the decoded bytes are not UTF-8, so a STRING cannot hold them"
-            ));
-        };
-        put(out, text);
-        Some(Ok(()))
+    byte_texts(call.rows, |row, out| {
+        let start = out.len();
+        engine.decode_vec(source(row)?, out).ok()?;
+        Some(match str::from_utf8(&out[start..]) {
+            Ok(_) => Ok(()),
+            Err(_) => exec_err!("the decoded bytes are not UTF-8, so a STRING cannot hold them"),
+        })
     })
 }
 
@@ -131,9 +120,10 @@ fn hex_result(arguments: &[Argument]) -> Result<LogicalType> {
 fn hex(call: &Call) -> Result<ArrayRef> {
     if is_string(call.data_type(0)?) {
         let source = bytes_of(call, 0)?;
-        return texts(call.rows, |row, out| {
-            put(out, &hex::encode_upper(source(row)?));
-            Some(())
+        return byte_texts(call.rows, |row, out| {
+            let bytes = source(row)?;
+            let digits = extended(out, 2 * bytes.len());
+            const_hex::encode_to_slice_upper(bytes, digits).ok().map(Ok)
         });
     }
     let longs = arrow::compute::cast(&call.array(0)?, &DataType::Int64)?;
@@ -162,27 +152,29 @@ fn bin(call: &Call) -> Result<ArrayRef> {
 /// An odd number of digits has a zero in front; what is no hex gives NULL.
 fn unhex(call: &Call) -> Result<ArrayRef> {
     let text = call.text(0)?;
-    let mut builder = BinaryBuilder::new();
+    let (mut builder, mut bytes) = (BinaryBuilder::new(), Vec::new());
     for row in 0..call.rows {
-        let bytes = text.get(row).and_then(|text| {
-            if text.len() % 2 == 0 {
-                return hex::decode(text).ok();
-            }
-            hex::decode(format!("0{text}")).ok()
-        });
-        builder.append_option(bytes);
+        // The library would accept a leading `0x`.
+        let digits = text.get(row).filter(|text| const_hex::check_raw(text));
+        builder.append_option(digits.and_then(|digits| {
+            let (odd, pairs) = digits.split_at(digits.len() % 2);
+            bytes.clear();
+            bytes.extend(u8::from_str_radix(odd, 16).ok());
+            const_hex::decode_to_slice(pairs, extended(&mut bytes, pairs.len() / 2)).ok()?;
+            Some(bytes.as_slice())
+        }));
     }
     Ok(Arc::new(builder.finish()))
 }
 
 fn uuid(call: &Call) -> Result<ArrayRef> {
-    texts(call.rows, |_, out| {
-        let mut buffer = uuid::Uuid::encode_buffer();
-        put(
-            out,
-            uuid::Uuid::new_v4().hyphenated().encode_lower(&mut buffer),
-        );
-        Some(())
+    // `Uuid::new_v4` makes a system call each time. This generator is cryptographic too.
+    let mut random = rand::rng();
+    byte_texts(call.rows, |_, out| {
+        let id = uuid::Builder::from_random_bytes(random.random()).into_uuid();
+        id.hyphenated()
+            .encode_lower(extended(out, Hyphenated::LENGTH));
+        Some(Ok(()))
     })
 }
 
@@ -239,6 +231,9 @@ mod tests {
             ),
             ("UNHEX", args!["616263"], "abc"),
             ("UNHEX", args!["zz"], "NULL"),
+            ("UNHEX", args!["0x41"], "NULL"),
+            ("UNHEX", args!["+41"], "NULL"),
+            ("UNHEX", args!["é1"], "NULL"),
             ("UNHEX", args!["a41"], "\nA"),
             ("FROM_BASE64", args!["/w=="], "ERROR"),
             ("HEX", args![1.5], "ERROR"),

@@ -13,6 +13,7 @@ use super::call::{Call, try_booleans};
 use super::function::Function;
 use super::params::Param;
 use super::parsed::Parsed;
+use super::whole_buffer;
 use crate::error::shortened;
 use crate::value::regex_syntax::PATTERN_BYTES;
 
@@ -254,6 +255,11 @@ fn like(call: &Call) -> Result<ArrayRef> {
             tokens(source, escape).map(Pattern::Any)
         }
     })?;
+    if let Parsed::Constant(Some(Pattern::Contains(part))) = &patterns
+        && let Some(found) = whole_buffer::contains(text, part)
+    {
+        return Ok(found);
+    }
     try_booleans(call.rows, |row| {
         let text = text.get(row)?;
         patterns.with(row, |pattern| Some(pattern.matches(text)))

@@ -11,6 +11,7 @@ mod collection;
 #[cfg(test)]
 mod column_tests;
 mod conditional;
+mod elements;
 mod format;
 mod function;
 mod hash;

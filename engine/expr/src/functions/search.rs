@@ -1,7 +1,5 @@
 //! Finding and splitting: POSITION, LOCATE, INSTR, SPLIT_INDEX, SPLIT, STR_TO_MAP. Positions count characters from 1; 0 is "not found".
 
-use std::collections::HashMap;
-use std::collections::hash_map::Entry;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, ListBuilder, MapBuilder, MapFieldNames, StringBuilder};
@@ -11,6 +9,7 @@ use memchr::memmem;
 use weir_dataflow::types::{LogicalField, LogicalType};
 
 use super::call::{Call, built_bytes, numbers, substrings, try_numbers};
+use super::elements::Distinct;
 use super::function::Function;
 use super::params::Param;
 use super::parsed::Parsed;
@@ -240,6 +239,7 @@ fn split(call: &Call) -> Result<ArrayRef> {
         return internal_err!("the result type of SPLIT must be an ARRAY");
     };
     let mut builder = ListBuilder::new(StringBuilder::new()).with_field(Arc::clone(item));
+    let mut finder = memmem::Finder::new("");
     for row in 0..call.rows {
         let (Some(text), Some(separator)) = (text.get(row), separator.get(row)) else {
             builder.append_null();
@@ -253,7 +253,15 @@ fn split(call: &Call) -> Result<ArrayRef> {
             text.split_inclusive(|_: char| true)
                 .try_for_each(&mut append)?;
         } else if !text.is_empty() {
-            text.split(separator).try_for_each(&mut append)?;
+            if finder.needle() != separator.as_bytes() {
+                finder = memmem::Finder::new(separator);
+            }
+            let mut rest = text;
+            while let Some(end) = finder.find(rest.as_bytes()) {
+                append(&rest[..end])?;
+                rest = &rest[end + separator.len()..];
+            }
+            append(rest)?;
         }
         builder.append(true);
     }
@@ -272,43 +280,47 @@ fn str_to_map(call: &Call) -> Result<ArrayRef> {
     };
     let mut builder = MapBuilder::new(Some(names), StringBuilder::new(), StringBuilder::new())
         .with_values_field(Field::new("value", DataType::Utf8, true));
+    let (mut entries, mut names) = (Vec::new(), Distinct::new());
     for row in 0..call.rows {
+        names.clear();
         let found = pairs.with(row, |pair| {
-            keys.with(row, |key| Some(entries(text.get(row)?, pair, key)))
+            keys.with(row, |key| {
+                Some(read_entries(
+                    text.get(row)?,
+                    pair,
+                    key,
+                    &mut entries,
+                    &mut names,
+                ))
+            })
         });
-        let Some(found) = found else {
-            builder.append(false)?;
-            continue;
-        };
-        for (name, value) in found? {
+        let is_valid = found.transpose()?.is_some();
+        for (name, value) in entries.drain(..) {
             builder.keys().append_value(name);
             builder.values().append_option(value);
         }
-        builder.append(true)?;
+        builder.append(is_valid)?;
         size::check(built_bytes(builder.keys()) + built_bytes(builder.values()))?;
     }
     Ok(Arc::new(builder.finish()))
 }
 
-/// The keys in the order of their first occurrence, each with its last value.
-fn entries<'t>(
+/// Appends the keys in the order of their first occurrence, each with its last value.
+fn read_entries<'t>(
     text: &'t str,
     between_pairs: &Regex,
     behind_key: &Regex,
-) -> Result<Vec<(&'t str, Option<&'t str>)>> {
-    let mut entries: Vec<(&str, Option<&str>)> = Vec::new();
-    let mut places: HashMap<&str, usize> = HashMap::new();
+    entries: &mut Vec<(&'t str, Option<&'t str>)>,
+    names: &mut Distinct<&'t str>,
+) -> Result<()> {
     let mut insert = |part: &'t str| -> Result<()> {
         let (name, value) = match behind_key.delimiters(part).next().transpose()? {
             Some(found) => (&part[..found.start], Some(&part[found.end..])),
             None => (part, None),
         };
-        match places.entry(name) {
-            Entry::Occupied(place) => entries[*place.get()].1 = value,
-            Entry::Vacant(place) => {
-                place.insert(entries.len());
-                entries.push((name, value));
-            }
+        match names.insert(name) {
+            Some(first) => entries[first].1 = value,
+            None => entries.push((name, value)),
         }
         size::check(size_of_val(entries.as_slice()))
     };
@@ -328,7 +340,7 @@ fn entries<'t>(
         }
         insert(part)?;
     }
-    Ok(entries)
+    Ok(())
 }
 
 #[cfg(test)]

@@ -2,8 +2,9 @@
 
 use arrow::array::ArrayRef;
 use datafusion_common::{Result, exec_err};
+use memchr::{memchr, memchr2, memrchr};
 
-use super::call::{Call, put, put_char, texts, try_texts};
+use super::call::{Call, byte_texts};
 use super::function::Function;
 use super::params::Param;
 use super::parsed::Parsed;
@@ -37,22 +38,16 @@ struct Url<'a> {
 impl<'a> Url<'a> {
     fn parse(text: &'a str) -> Option<Self> {
         let text = text.trim();
-        let (protocol, rest) = text.split_once(':')?;
+        let (protocol, rest) = cut(text, b':');
+        let rest = rest?;
         let known = ["http", "https", "ftp", "file", "jar", "mailto"];
         if !known.iter().any(|name| name.eq_ignore_ascii_case(protocol)) {
             return None;
         }
-        let (rest, reference) = match rest.split_once('#') {
-            Some((rest, reference)) => (rest, Some(reference)),
-            None => (rest, None),
-        };
-        let with_query = rest;
-        let (rest, query) = match rest.split_once('?') {
-            Some((rest, query)) => (rest, Some(query)),
-            None => (rest, None),
-        };
+        let (with_query, reference) = cut(rest, b'#');
+        let (rest, query) = cut(with_query, b'?');
         let (authority, path) = match rest.strip_prefix("//") {
-            Some(rest) => rest.split_at(rest.find('/').unwrap_or(rest.len())),
+            Some(rest) => rest.split_at(cut(rest, b'/').0.len()),
             None => ("", rest),
         };
         Some(Self {
@@ -70,23 +65,33 @@ impl<'a> Url<'a> {
     }
 
     fn host(&self) -> &'a str {
-        let host = self
-            .authority
-            .rsplit_once('@')
-            .map_or(self.authority, |(_, host)| host);
+        let user = memrchr(b'@', self.authority.as_bytes());
+        let host = &self.authority[user.map_or(0, |end| end + 1)..];
         if host.starts_with('[') {
             return host.find(']').map_or(host, |end| &host[..=end]);
         }
-        host.split_once(':').map_or(host, |(host, _)| host)
+        cut(host, b':').0
     }
 
     /// The value of a parameter of the query.
     fn parameter(&self, key: &str) -> Option<&'a str> {
-        self.query?.split('&').find_map(|pair| {
-            let (name, value) = pair.split_once('=')?;
-            (name == key).then_some(value)
-        })
+        let mut rest = self.query;
+        loop {
+            let pair;
+            (pair, rest) = cut(rest?, b'&');
+            if let (name, Some(value)) = cut(pair, b'=')
+                && name == key
+            {
+                return Some(value);
+            }
+        }
     }
+}
+
+/// The text before the first of an ASCII character, and the text behind it if there is one.
+fn cut(text: &str, separator: u8) -> (&str, Option<&str>) {
+    memchr(separator, text.as_bytes())
+        .map_or((text, None), |at| (&text[..at], Some(&text[at + 1..])))
 }
 
 type Part = for<'a> fn(&Url<'a>) -> Option<&'a str>;
@@ -115,14 +120,14 @@ fn part(name: &str, has_key: bool) -> Result<Part> {
 fn parse_url(call: &Call) -> Result<ArrayRef> {
     let (urls, keys) = (call.text(0)?, call.optional_text(2)?);
     let parts = Parsed::text(call.text(1)?, |name| part(name, keys.is_some()))?;
-    try_texts(call.rows, |row, out| {
+    byte_texts(call.rows, |row, out| {
         let url = Url::parse(urls.get(row)?)?;
         parts.with(row, |part| {
             let found = match keys {
                 Some(keys) => url.parameter(keys.get(row)?),
                 None => part(&url),
             };
-            put(out, found?);
+            out.extend_from_slice(found?.as_bytes());
             Some(Ok(()))
         })
     })
@@ -131,40 +136,38 @@ fn parse_url(call: &Call) -> Result<ArrayRef> {
 /// As for a form: a blank is a plus.
 fn encode(call: &Call) -> Result<ArrayRef> {
     let text = call.text(0)?;
-    texts(call.rows, |row, out| {
+    byte_texts(call.rows, |row, out| {
         for byte in text.get(row)?.bytes() {
             match byte {
-                b' ' => put_char(out, '+'),
-                b if b.is_ascii_alphanumeric() || b"-_.*".contains(&b) => {
-                    put_char(out, char::from(b));
-                }
-                other => {
-                    put_char(out, '%');
-                    put(out, &hex::encode_upper([other]));
+                b' ' => out.push(b'+'),
+                b'-' | b'_' | b'.' | b'*' => out.push(byte),
+                _ if byte.is_ascii_alphanumeric() => out.push(byte),
+                _ => {
+                    let digit = |value: u8| const_hex::HEX_CHARS_UPPER[usize::from(value)];
+                    out.extend([b'%', digit(byte >> 4), digit(byte & 15)]);
                 }
             }
         }
-        Some(())
+        Some(Ok(()))
     })
 }
 
 fn decode(call: &Call) -> Result<ArrayRef> {
     let text = call.text(0)?;
-    texts(call.rows, |row, out| {
-        let mut bytes = Vec::new();
-        let mut rest = text.get(row)?.bytes();
-        while let Some(byte) = rest.next() {
-            bytes.push(match byte {
-                b'+' => b' ',
-                b'%' => {
-                    let pair = [rest.next()?, rest.next()?];
-                    *hex::decode(pair).ok()?.first()?
-                }
-                other => other,
-            });
+    byte_texts(call.rows, |row, out| {
+        let (start, mut rest) = (out.len(), text.get(row)?.as_bytes());
+        while let Some(at) = memchr2(b'%', b'+', rest) {
+            let digit = |place: usize| char::from(*rest.get(at + place)?).to_digit(16);
+            let (byte, length) = match rest[at] {
+                b'+' => (b' ', 1),
+                _ => ((digit(1)? * 16 + digit(2)?) as u8, 3),
+            };
+            out.extend_from_slice(&rest[..at]);
+            out.push(byte);
+            rest = &rest[at + length..];
         }
-        put(out, str::from_utf8(&bytes).ok()?);
-        Some(())
+        out.extend_from_slice(rest);
+        str::from_utf8(&out[start..]).ok().map(|_| Ok(()))
     })
 }
 

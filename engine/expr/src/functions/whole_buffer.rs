@@ -4,8 +4,8 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, Int32Array, StringArray};
-use arrow::buffer::{Buffer, OffsetBuffer};
+use arrow::array::{Array, ArrayRef, BooleanArray, Int32Array, StringArray};
+use arrow::buffer::{BooleanBuffer, Buffer, OffsetBuffer};
 use datafusion_common::Result;
 use memchr::memmem::Finder;
 
@@ -33,6 +33,26 @@ pub(super) fn map_ascii(
         first => OffsetBuffer::new(column.value_offsets().iter().map(|it| it - first).collect()),
     };
     Some(assemble(column, offsets, map(bytes)))
+}
+
+/// `LIKE '%part%'`. One search covers all the rows up to the next match.
+pub(super) fn contains(text: Text<'_>, part: &Finder<'_>) -> Option<ArrayRef> {
+    let (column, bytes) = text.contiguous().filter(|_| !part.needle().is_empty())?;
+    let offsets = column.value_offsets();
+    let find = |from: usize| {
+        part.find(&bytes[from..])
+            .map_or(bytes.len(), |at| from + at)
+    };
+    let mut next = find(0);
+    let found = BooleanBuffer::collect_bool(column.len(), |row| {
+        let end = (offsets[row + 1] - offsets[0]) as usize;
+        let is_inside = next + part.needle().len() <= end;
+        if next < end {
+            next = find(end);
+        }
+        is_inside
+    });
+    Some(Arc::new(BooleanArray::new(found, column.nulls().cloned())))
 }
 
 /// REPLACE with constant arguments. One search covers all the rows up to the next match.

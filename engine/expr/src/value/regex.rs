@@ -12,7 +12,7 @@ use super::regex_ascii::{Found, GaveUp, Program};
 use super::regex_syntax::{Engine, LINE_ENDS, Rejected, Translation, translate};
 use crate::error::shortened;
 
-/// The most backtracking steps of one search. Each position at which it starts takes one.
+/// The most backtracking steps of one search.
 const BACKTRACKS: usize = 1_000_000;
 /// Compiling a [`Program`] pays off only for a pattern that is used this often.
 const WARM_SEARCHES: usize = 256;
@@ -33,8 +33,14 @@ pub(crate) struct Regex {
     source: String,
     linear: Option<Linear>,
     /// Compiled on first use if there is a linear one.
-    backtracking: OnceCell<std::result::Result<fancy_regex::Regex, Rejected>>,
+    backtracking: OnceCell<std::result::Result<Backtracking, Rejected>>,
     groups: usize,
+}
+
+struct Backtracking {
+    regex: fancy_regex::Regex,
+    /// Always tried first, so that whether a text takes too many steps does not depend on earlier ones.
+    program: Option<Program>,
 }
 
 struct Linear {
@@ -120,17 +126,19 @@ impl Regex {
         Ok(Rc::new(compiled))
     }
 
-    fn backtracking(&self) -> std::result::Result<&fancy_regex::Regex, Rejected> {
+    fn backtracking(&self) -> std::result::Result<&Backtracking, Rejected> {
         let compiled = self.backtracking.get_or_init(|| {
             let translation = translate(&self.source, Engine::Backtracking)?;
             let mut builder = fancy_regex::RegexBuilder::new(&translation.pattern);
             let built = builder.backtrack_limit(BACKTRACKS).build();
-            built.map_err(|error| match error {
+            let regex = built.map_err(|error| match error {
                 fancy_regex::Error::ParseError(..) => Rejected::Invalid,
                 _ => Rejected::Unsupported(
                     "it is too large, or has a look-behind or backreference that cannot be compiled",
                 ),
-            })
+            })?;
+            let program = Program::compile(&translation.pattern);
+            Ok(Backtracking { regex, program })
         });
         compiled.as_ref().map_err(|rejected| *rejected)
     }
@@ -171,10 +179,16 @@ impl Regex {
     }
 
     fn backtrack(&self, text: &str, start: usize, group: usize) -> Result<Option<Found>> {
-        let regex = self.backtracking().map_err(|rejected| match rejected {
-            Rejected::Invalid => unsupported(&self.source, "it cannot be compiled"),
-            Rejected::Unsupported(why) => unsupported(&self.source, why),
-        })?;
+        let Backtracking { regex, program } =
+            self.backtracking().map_err(|rejected| match rejected {
+                Rejected::Invalid => unsupported(&self.source, "it cannot be compiled"),
+                Rejected::Unsupported(why) => unsupported(&self.source, why),
+            })?;
+        if let Some(program) = program
+            && let Ok(found) = program.find(text, start, group)
+        {
+            return Ok(found);
+        }
         let captures = regex.captures_from_pos(text, start).map_err(|_| {
             exec_datafusion_err!(
                 "the regular expression needs more than {BACKTRACKS} backtracking steps for a text \

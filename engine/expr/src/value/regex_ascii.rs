@@ -2,11 +2,12 @@
 //!
 //! The `regex` crate reads a match three times: for its end, its start and its groups. On short texts
 //! that costs several times as much as the single pass here. A search that would backtrack a lot
-//! gives up and is left to the crate, so the total time stays linear.
+//! gives up and is left to the crate, so the total time stays linear. Look-around is matched here too,
+//! because `fancy-regex` starts that crate's automaton for each of its parts, at each position.
 
 use std::ops::Range;
 
-use fancy_regex::{Assertion, Expr};
+use fancy_regex::{Assertion, Expr, LookAround};
 use memchr::memmem::Finder;
 
 /// On longer texts, the crate's vectorized search for literals is faster.
@@ -16,6 +17,8 @@ const STEPS: usize = 64;
 /// A search may take this much work, plus some for each byte of the text.
 const WORK: usize = 64;
 const WORK_PER_BYTE: usize = 2;
+/// How many times that a pattern with look-around may take. The alternative backtracks too.
+const LOOK_EFFORT: usize = 32;
 /// The work of a start that fails. With many of them, the crate's automaton is faster.
 const FALSE_START: usize = 16;
 
@@ -37,6 +40,19 @@ enum Step {
     Close(usize),
     Start,
     End,
+    /// `\b`, or else `\B`.
+    Boundary(bool),
+    /// Tries the next steps up to their `Accept`, and goes on at this index without coming back.
+    Look(Look, usize),
+    Accept,
+}
+
+#[derive(Clone, Copy)]
+enum Look {
+    /// Starts `back` characters earlier, and takes none.
+    Around { back: usize, negated: bool },
+    /// An atomic group, which takes what it has matched.
+    Atomic,
 }
 
 /// A repeated character class.
@@ -77,6 +93,7 @@ pub(super) struct Program {
     opening: Starts,
     later: Starts,
     scan: Scan,
+    effort: usize,
 }
 
 impl Program {
@@ -100,7 +117,9 @@ impl Program {
             (_, [_]) => literal(&bytes),
             _ => Scan::Bytes,
         };
+        let looks = steps.iter().any(|step| matches!(step, Step::Look(..)));
         Some(Self {
+            effort: if looks { LOOK_EFFORT } else { 1 },
             opening: opening.swap_remove(0),
             steps,
             later,
@@ -119,7 +138,7 @@ impl Program {
             return Err(GaveUp);
         }
         let text = text.as_bytes();
-        let work = WORK + WORK_PER_BYTE * text.len();
+        let work = self.effort * (WORK + WORK_PER_BYTE * text.len());
         let mut search = Search {
             steps: &self.steps,
             text,
@@ -186,6 +205,10 @@ fn emit(expr: &Expr, groups: &mut usize, steps: &mut Vec<Step>) -> Option<()> {
         Expr::Empty => {}
         Expr::Assertion(Assertion::StartText) => steps.push(Step::Start),
         Expr::Assertion(Assertion::EndText) => steps.push(Step::End),
+        Expr::Assertion(Assertion::WordBoundary) => steps.push(Step::Boundary(true)),
+        Expr::Assertion(Assertion::NotWordBoundary) => steps.push(Step::Boundary(false)),
+        Expr::LookAround(inner, kind) => emit_look(inner, Some(*kind), groups, steps)?,
+        Expr::AtomicGroup(inner) => emit_look(inner, None, groups, steps)?,
         Expr::Literal { val, casei: false } => steps.push(Step::Literal(val.clone().into_bytes())),
         Expr::Concat(parts) => {
             let is_literal = |part: &Expr| matches!(part, Expr::Literal { casei: false, .. });
@@ -235,6 +258,36 @@ fn run(class: Class, least: usize, most: usize, greedy: bool) -> Step {
     }))
 }
 
+/// Without a `kind`, an atomic group. A look-behind must have a fixed length.
+fn emit_look(
+    inner: &Expr,
+    kind: Option<LookAround>,
+    groups: &mut usize,
+    steps: &mut Vec<Step>,
+) -> Option<()> {
+    use LookAround::{LookAheadNeg, LookBehind, LookBehindNeg};
+    let first = steps.len();
+    steps.push(Step::Accept);
+    emit(inner, groups, steps)?;
+    let length = |step: &Step| match step {
+        Step::Literal(text) => Some(text.len()),
+        Step::Run(run) => (run.least == run.most).then_some(run.least),
+        Step::Fork(_) | Step::Look(..) => None,
+        _ => Some(0),
+    };
+    let back = match kind {
+        Some(LookBehind | LookBehindNeg) => {
+            steps[first + 1..].iter().map(length).sum::<Option<_>>()?
+        }
+        _ => 0,
+    };
+    let negated = matches!(kind, Some(LookAheadNeg | LookBehindNeg));
+    let look = kind.map_or(Look::Atomic, |_| Look::Around { back, negated });
+    steps.push(Step::Accept);
+    steps[first] = Step::Look(look, steps.len());
+    Some(())
+}
+
 fn emit_choice(choices: &[&Expr], groups: &mut usize, steps: &mut Vec<Step>) -> Option<()> {
     let (last, others) = choices.split_last()?;
     let mut jumps = Vec::new();
@@ -261,11 +314,13 @@ fn class(expr: &Expr) -> Option<Class> {
         })
     };
     match expr {
-        Expr::Any { newline } => Some(of(&|c| *newline || c != "\n")),
+        Expr::Any {
+            newline,
+            crlf: false,
+        } => Some(of(&|c| *newline || c != "\n")),
         Expr::Literal { val, casei: false } if val.chars().count() == 1 => Some(of(&|c| c == val)),
         Expr::Delegate {
             inner,
-            size: 1,
             casei: false,
         } => {
             let regex = regex::Regex::new(inner).ok()?;
@@ -297,7 +352,17 @@ fn starts(steps: &[Step], is_text_start: bool) -> Vec<Starts> {
             }
             Step::Fork(other) => next.extend([index + 1, *other]),
             Step::Jump(target) => next.push(*target),
-            Step::Open(_) | Step::Close(_) => next.push(index + 1),
+            Step::Open(_) | Step::Close(_) | Step::Boundary(_) => next.push(index + 1),
+            Step::Look(
+                Look::Atomic
+                | Look::Around {
+                    back: 0,
+                    negated: false,
+                },
+                _,
+            ) => next.push(index + 1),
+            Step::Look(_, after) => next.push(*after),
+            Step::Accept => own.anywhere = true,
             Step::Start => next.extend(is_text_start.then_some(index + 1)),
             Step::End => own.at_text_end = true,
         }
@@ -360,10 +425,32 @@ impl Search<'_> {
                 Step::Close(group) if *group == self.group => part.1 = at,
                 Step::Start if at > 0 => return None,
                 Step::End if at < self.text.len() => return None,
+                Step::Boundary(wanted) if self.is_boundary(at) != *wanted => return None,
+                Step::Look(look, after) => {
+                    (at, part) = self.look(*look, index, at, part)?;
+                    index = *after;
+                }
+                Step::Accept => break,
                 _ => {}
             }
         }
         Some((at, part))
+    }
+
+    fn look(&mut self, look: Look, index: usize, at: usize, part: Part) -> Option<(usize, Part)> {
+        let Look::Around { back, negated } = look else {
+            return self.run(index, at, part);
+        };
+        let found = at
+            .checked_sub(back)
+            .and_then(|start| self.run(index, start, part));
+        (self.work > 0 && found.is_none() == negated)
+            .then(|| (at, found.map_or(part, |found| found.1)))
+    }
+
+    fn is_boundary(&self, at: usize) -> bool {
+        let is_word = |byte: &u8| byte.is_ascii_alphanumeric() || *byte == b'_';
+        self.text[..at].last().is_some_and(is_word) != self.text.get(at).is_some_and(is_word)
     }
 }
 
@@ -385,7 +472,7 @@ mod tests {
             "", "", "", "*", "+", "?", "*?", "+?", "??", "{2}", "{1,2}", "{2,}",
         ];
         let parts = (0..random.random_range(1..4)).map(|_| match random.random_range(0..10) {
-            0 => ["^", "$"].choose(random).unwrap().to_string(),
+            0 => ["^", "$", r"\b", r"\B"].choose(random).unwrap().to_string(),
             1 | 2 if depth > 0 => {
                 let optional = ["", "", "?"].choose(random).unwrap();
                 format!("({}){optional}", random_pattern(random, depth - 1))
@@ -432,6 +519,45 @@ mod tests {
             }
         }
         assert!(matches > 5000, "{matches}");
+    }
+
+    #[test]
+    fn look_around_agrees_with_the_backtracking_crate() {
+        const LOOKS: &[&str] = &["(?=", "(?!", "(?<=", "(?<!", "(?>", "(?:"];
+        let mut random = SmallRng::seed_from_u64(2);
+        let mut matches = 0;
+        for _ in 0..300 {
+            let parts = (0..random.random_range(1..4)).map(|_| {
+                let look = LOOKS.choose(&mut random).unwrap();
+                format!("{look}{})", random_pattern(&mut random, 1))
+            });
+            let pattern = translate(&parts.collect::<String>(), Engine::Backtracking).unwrap();
+            let Some(program) = Program::compile(&pattern.pattern) else {
+                continue;
+            };
+            let regex = fancy_regex::Regex::new(&pattern.pattern).unwrap();
+            for _ in 0..50 {
+                let text = random_text(&mut random, &["a", "b", "ab", "/", "1", "A", "\n"], 8);
+                let start = random.random_range(0..=text.len().min(2));
+                let group = random.random_range(0..=pattern.groups + 1);
+                let expected =
+                    regex
+                        .captures_from_pos(text.as_str(), start)
+                        .unwrap()
+                        .map(|captures| {
+                            let range = |group| captures.get(group).map(|part| part.range());
+                            (range(0).unwrap(), range(group))
+                        });
+                if let Ok(found) = program.find(&text, start, group) {
+                    assert_eq!(
+                        found, expected,
+                        "{regex} in {text:?} from {start}, group {group}"
+                    );
+                    matches += usize::from(found.is_some());
+                }
+            }
+        }
+        assert!(matches > 1000, "{matches}");
     }
 
     #[test]
