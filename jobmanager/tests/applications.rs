@@ -434,7 +434,10 @@ async fn a_viewer_sees_no_password_in_the_code_or_the_properties() {
             })
             .await;
         let history = client
-            .get_history(v1::GetHistoryRequest { name: name() })
+            .get_history(v1::GetHistoryRequest {
+                name: name(),
+                compare_with: 0,
+            })
             .await;
         for text in [
             format!("{:?}", status.unwrap()),

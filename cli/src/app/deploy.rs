@@ -241,7 +241,12 @@ async fn target_version(
         return Ok(current);
     }
     let name = name.to_owned();
-    let history = api.get_history(v1::GetHistoryRequest { name }).await?;
+    let history = api
+        .get_history(v1::GetHistoryRequest {
+            name,
+            compare_with: 0,
+        })
+        .await?;
     let mut versions = history.versions.into_iter();
     Ok(versions.find(|it| it.number == target).unwrap_or(current))
 }

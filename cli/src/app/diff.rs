@@ -8,6 +8,7 @@ use clap::Args;
 use weir_common::config::Config;
 use weir_common::problem::{ErrorCode, Problem};
 use weir_proto::v1;
+use weir_proto::v1::deploy_application_response::Change;
 use weir_status::application as json;
 
 use super::args::DeployArgs;
@@ -71,10 +72,10 @@ fn report(
     response: &v1::DeployApplicationResponse,
     diff: &v1::ApplicationDiff,
 ) -> String {
-    let code = match (diff.from_version, diff.code.trim_end()) {
-        (0, _) => format!("{name} would be created."),
-        (version, "") => format!("The script does not differ from version {version} of {name}."),
-        (_, code) => code.to_owned(),
+    let changes = match (diff.from_version, text::changes(&response.changes, "  ")) {
+        _ if response.change() == Change::Create => format!("{name} would be created."),
+        (_, changes) if !changes.is_empty() => format!("Changes of {name}:\n{changes}"),
+        (version, _) => format!("Nothing differs from version {version} of {name}."),
     };
     let mut verdict = Vec::from_iter(
         response
@@ -102,7 +103,7 @@ fn report(
     let prose = [verdict, sample, Vec::from_iter(outcome)];
     let prose =
         prose.map(|lines| Vec::from_iter(lines.iter().map(|line| text::wrapped(line))).join("\n"));
-    let parts = [code]
+    let parts = [changes, diff.code.trim_end().to_owned()]
         .into_iter()
         .chain(prose)
         .chain(diff.sinks.iter().map(sink));

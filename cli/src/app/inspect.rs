@@ -41,7 +41,12 @@ pub async fn status(config: &Config, args: NameArgs) -> anyhow::Result<()> {
 pub async fn history(config: &Config, args: NameArgs) -> anyhow::Result<()> {
     let mut api = Api::new(config, &args.cluster)?;
     let name = args.name.clone();
-    let response = api.get_history(v1::GetHistoryRequest { name }).await?;
+    let response = api
+        .get_history(v1::GetHistoryRequest {
+            name,
+            compare_with: 0,
+        })
+        .await?;
     let progress = if response.operations.iter().any(backfill::is_in_progress) {
         api.application(&args.name).await?.progress
     } else {

@@ -1,16 +1,14 @@
 //! The output of `weir app` for people. Tables fit the terminal, or else 80 columns.
 
 use comfy_table::{Cell, Color, Table};
-use serde_json::Value;
 use weir_application::health::without_stack_frames;
-use weir_application::reconcile::VersionExt as _;
 use weir_application::spec::SpecExt;
 use weir_common::units::{format_bytes, format_duration};
 use weir_proto::v1;
 use weir_proto::v1::application_health::Condition;
 use weir_proto::v1::application_operation::{Kind, Status};
 use weir_proto::v1::deploy_application_response::Change;
-use weir_status::application::{self as json, condition_name, short, status_name};
+use weir_status::application::{condition_name, short, status_name};
 
 use super::backfill;
 use crate::client::jobs::state_name;
@@ -240,7 +238,6 @@ pub fn result(operation: &v1::ApplicationOperation) -> String {
 /// `progress` is that of the backfill, if one is running.
 pub fn history(response: &v1::GetHistoryResponse, progress: &str) -> String {
     let mut versions = table(&["VERSION", "CREATED", "BY", "CHANGED"]);
-    let mut previous = None;
     for version in &response.versions {
         let is_current = version.number == response.current_version;
         let mark = if is_current { " (current)" } else { "" };
@@ -248,9 +245,12 @@ pub fn history(response: &v1::GetHistoryResponse, progress: &str) -> String {
             format!("{}{mark}", version.number),
             time(version.created_ms),
             printable(&version.created_by),
-            previous.map_or_else(dash, |previous| changes(previous, version)),
+            match (version.copy_of, version.changes.as_slice()) {
+                (0, []) => dash(),
+                (0, changed) => printable(&changes(changed, "")),
+                (original, _) => format!("copy of version {original}"),
+            },
         ]);
-        previous = Some(version);
     }
     let mut operations = table(&["ID", "STARTED", "TOOK", "RESULT", "OPERATION"]);
     for operation in &response.operations {
@@ -279,31 +279,14 @@ pub fn history(response: &v1::GetHistoryResponse, progress: &str) -> String {
     format!("{}\n\n{}", render(versions, 3), render(operations, 4))
 }
 
-/// The fields of the application file in which two versions differ.
-fn changes(old: &v1::ApplicationVersion, new: &v1::ApplicationVersion) -> String {
-    if new.copy_of != 0 {
-        return format!("copy of version {}", new.copy_of);
-    }
-    let [old_fields, new_fields] = [old, new].map(|version| {
-        let mut fields = match json::spec(version) {
-            Value::Object(fields) => fields,
-            _ => serde_json::Map::new(),
-        };
-        fields.insert("code".to_owned(), version.code_sha256.clone().into());
-        fields.insert("Python code".to_owned(), version.python_sha256().into());
-        fields.insert(
-            "annotations".to_owned(),
-            serde_json::json!(version.annotations),
-        );
-        fields
-    });
-    let keys = old_fields.keys().chain(new_fields.keys());
-    let keys = keys.filter(|key| old_fields.get(*key) != new_fields.get(*key));
-    let keys: std::collections::BTreeSet<&str> = keys.map(String::as_str).collect();
-    match keys.is_empty() {
-        true => dash(),
-        false => Vec::from_iter(keys).join(", "),
-    }
+/// One line for each change.
+pub fn changes(changes: &[v1::FieldChange], indent: &str) -> String {
+    let line = |change: &v1::FieldChange| {
+        let [old, new] = [&change.old_value, &change.new_value]
+            .map(|value| value.as_deref().unwrap_or("(not set)"));
+        format!("{indent}{}: {old} -> {new}", change.field)
+    };
+    Vec::from_iter(changes.iter().map(line)).join("\n")
 }
 
 pub fn snapshots(snapshots: &[v1::ApplicationSnapshot]) -> String {
@@ -374,8 +357,12 @@ pub fn dry_run(name: &str, response: &v1::DeployApplicationResponse) -> String {
             .iter()
             .all(|effect| effect.action == "rebuild");
     let effects = (response.backfill.is_none() && !is_new).then_some(response.effects.as_slice());
+    let headline = format!(
+        "{name}: {change} (dry run)\n{}",
+        changes(&response.changes, "  ")
+    );
     outlook(
-        format!("{name}: {change} (dry run)"),
+        printable(headline.trim_end()),
         response.verdict.as_ref(),
         &lines,
         effects.unwrap_or_default(),

@@ -449,7 +449,12 @@ impl ApplicationService for ApplicationApi {
         let (caller, request) = open(request)?;
         let leader = current(&self.leader).await?;
         let record = find(&leader, &caller, &request.name)?;
-        Ok(Response::new(read::history(&leader, &record, &caller)))
+        Ok(Response::new(read::history(
+            &leader,
+            &record,
+            request.compare_with,
+            &caller,
+        )))
     }
 
     async fn get_operation(

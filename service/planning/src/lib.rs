@@ -7,6 +7,7 @@
 
 pub mod backfill;
 pub mod cdc;
+pub mod changes;
 mod connections;
 pub mod context;
 pub mod deploy;

@@ -25,8 +25,11 @@ type Planner<T> = fn(&str, SessionDefaults, &Properties, Environment) -> weir_sq
 
 impl Script<'_> {
     pub async fn plan(self) -> Result<Plan> {
-        let graph = self.plan_with(weir_sql::plan_application).await?;
-        Ok(self.settings.complete(graph)?)
+        let (graph, entries) = self.plan_with(weir_sql::plan_application).await?;
+        Ok(Plan {
+            shared: Some(v1::SharedDefinitions { entries }),
+            ..self.settings.complete(graph)?
+        })
     }
 
     /// A batch job gets the operators whose state it starts from.
@@ -57,7 +60,7 @@ impl Script<'_> {
 
     /// For tests and previews, whose script may end with a query.
     pub async fn plan_for_trial(self) -> Result<PlannedScript> {
-        let mut planned = self.plan_with(weir_sql::plan_application_or_query).await?;
+        let (mut planned, _) = self.plan_with(weir_sql::plan_application_or_query).await?;
         artifacts::verify(&mut planned.graph)?;
         if let Some(environment) = &mut planned.graph.java {
             self.planner.provide_jars(environment).await?;
@@ -88,7 +91,11 @@ impl Script<'_> {
         self
     }
 
-    async fn plan_with<T: Send + 'static>(self, planner: Planner<T>) -> Result<T> {
+    /// Also returns the entries of the shared catalog that the script uses.
+    async fn plan_with<T: Send + 'static>(
+        self,
+        planner: Planner<T>,
+    ) -> Result<(T, Vec<v1::CatalogEntry>)> {
         let defaults = SessionDefaults {
             connectors: self.settings.connectors,
             default_parallelism: 0,
@@ -97,17 +104,11 @@ impl Script<'_> {
         let (text, python) = (self.text.to_owned(), self.python.clone());
         let properties = properties(self.settings.spec);
         let batch_plan = self.settings.batch_plan;
-        let plan = move |environment| {
-            planner(
-                &text,
-                defaults,
-                &properties,
-                Environment {
-                    python,
-                    batch_plan,
-                    ..environment
-                },
-            )
+        let plan = move |mut environment: Environment| {
+            (environment.python, environment.batch_plan) = (python, batch_plan);
+            let catalog = environment.catalog.clone();
+            let planned = planner(&text, defaults, &properties, environment)?;
+            Ok((planned, catalog.used()))
         };
         run_planner(self.planner, &self.settings.spec.profile, plan).await
     }

@@ -70,6 +70,8 @@ pub struct Plan {
     pub graph: v1::JobGraph,
     pub parallelism: u32,
     pub warnings: Vec<String>,
+    /// What the planner has used of the shared catalog, if it has run.
+    pub shared: Option<v1::SharedDefinitions>,
 }
 
 /// Everything besides the code that determines the settings of a plan.

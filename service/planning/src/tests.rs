@@ -4,6 +4,7 @@ mod changes;
 mod checks;
 mod dead_letters;
 mod diff;
+mod fields;
 mod ledger;
 mod local;
 mod model;

@@ -20,6 +20,7 @@ pub struct Planned {
     pub job: Job,
     pub parallelism: u32,
     pub warnings: Vec<String>,
+    pub shared: Option<v1::SharedDefinitions>,
     /// Without the plan itself.
     pub artifacts: Artifacts,
     /// Empty for a native script.
@@ -36,6 +37,7 @@ impl Planned {
             job: Job::try_from(plan.graph)?,
             parallelism: plan.parallelism,
             warnings: plan.warnings,
+            shared: plan.shared,
             artifacts,
             program_sha256: String::new(),
             same_plan_as: None,
@@ -66,6 +68,7 @@ impl Planned {
             program_sha256: self.program_sha256,
             python_sha256: None,
             java_sha256: None,
+            shared: self.shared,
             flink_version: graph
                 .hosted
                 .iter()

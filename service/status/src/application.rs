@@ -83,12 +83,13 @@ fn version(version: &v1::ApplicationVersion) -> Value {
         "created_by": version.created_by,
         "parallelism": version.parallelism,
         "annotations": version.annotations,
+        "changes": version.changes.iter().map(change).collect::<Value>(),
         "copy_of": Some(version.copy_of).filter(|it| *it != 0),
     })
 }
 
 /// With the fields of an application file.
-pub fn spec(version: &v1::ApplicationVersion) -> Value {
+fn spec(version: &v1::ApplicationVersion) -> Value {
     json!(version.spec.as_ref().map(ApplicationFile::from_spec))
 }
 
@@ -149,6 +150,7 @@ pub fn deployment(name: &str, response: &v1::DeployApplicationResponse, dry_run:
         "change": short(response.change().as_str_name()),
         "version": response.version,
         "dry_run": dry_run,
+        "changes": dry_run.then(|| response.changes.iter().map(change).collect::<Value>()),
         "connections": response.connections.iter().map(connection).collect::<Value>(),
         "effects": response.effects.iter().map(effect).collect::<Value>(),
         "warnings": response.warnings,
@@ -191,6 +193,10 @@ pub fn diff(diff: &v1::ApplicationDiff) -> Value {
         "sample": diff.sample,
         "sinks": diff.sinks.iter().map(sink).collect::<Value>(),
     })
+}
+
+fn change(change: &v1::FieldChange) -> Value {
+    json!({ "field": change.field, "old": change.old_value, "new": change.new_value })
 }
 
 fn effect(effect: &v1::StateEffect) -> Value {

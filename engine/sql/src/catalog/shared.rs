@@ -108,6 +108,16 @@ impl SharedCatalog {
         self.read_only_reason.as_deref()
     }
 
+    /// The tables and views that this value and its clones have provided so far, with their databases and catalogs.
+    pub fn used(&self) -> Vec<v1::CatalogEntry> {
+        let is_used = |name: &Name| {
+            self.under(name.clone())
+                .any(|stored| stored.relation.get().is_some())
+        };
+        let used = self.entries.iter().filter(|(name, _)| is_used(name));
+        used.map(|(_, stored)| stored.entry.clone()).collect()
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }

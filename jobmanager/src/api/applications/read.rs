@@ -7,7 +7,8 @@ use weir_application::reconcile::{RecordExt, Refusal};
 use weir_common::config::Role;
 use weir_common::job_logs::OUTPUT_LEVEL;
 use weir_common::problem::{Action, ErrorCode, Problem};
-use weir_common::{row_values, secrets, text};
+use weir_common::{row_values, text};
+use weir_planning::changes::{self, Mask};
 use weir_planning::storage::load_file;
 use weir_planning::{code_kind, describe_code};
 use weir_proto::v1;
@@ -21,8 +22,6 @@ use crate::leadership::Layers;
 use crate::monitor::applications::{Cursor, read_log, summarize};
 use crate::monitor::job_status;
 use crate::storage::files::StorageError;
-
-const HIDDEN: &str = "******";
 
 pub fn list(
     leader: &Layers,
@@ -140,38 +139,50 @@ pub async fn code(
 pub fn history(
     leader: &Layers,
     record: &v1::ApplicationRecord,
+    compare_with: u64,
     caller: &Principal,
 ) -> v1::GetHistoryResponse {
-    let versions = record.versions.iter();
+    let previous = std::iter::once(None).chain(record.versions.iter().map(Some));
+    let versions = record
+        .versions
+        .iter()
+        .zip(previous)
+        .map(|(version, previous)| {
+            let changes = record.version(compare_with).or(previous).map(|other| {
+                let mut pair = [other, version];
+                pair.sort_by_key(|version| version.number);
+                changes::between(pair[0], pair[1], mask(leader, caller))
+            });
+            v1::ApplicationVersion {
+                changes: changes.unwrap_or_default(),
+                ..shown_to(leader, caller, version)
+            }
+        });
     v1::GetHistoryResponse {
-        versions: versions.map(|it| shown_to(leader, caller, it)).collect(),
+        versions: versions.collect(),
         operations: record.operations.clone(),
         current_version: record.state().version,
     }
 }
 
-/// Code can use any property or argument as a password, so viewers see no such values other than
-/// secret references.
+fn mask(leader: &Layers, caller: &Principal) -> Mask {
+    Mask {
+        connectors: leader.env.connectors,
+        is_for_viewer: !caller.has_role(Role::Operator),
+    }
+}
+
+/// An operator gets the spec as it is, in order to deploy it again.
 fn shown_to(
     leader: &Layers,
     caller: &Principal,
     version: &v1::ApplicationVersion,
 ) -> v1::ApplicationVersion {
-    let mut version = version.clone();
-    if let Some(spec) = &mut version.spec
-        && !caller.has_role(Role::Operator)
-    {
-        let properties = spec.properties.values_mut();
-        let values = properties.flat_map(|group| group.values.values_mut());
-        let values = values.chain(&mut spec.arguments);
-        for value in values.filter(|value| !secrets::is_reference(value)) {
-            HIDDEN.clone_into(value);
-        }
-        for (key, value) in &mut spec.settings {
-            *value = leader.env.connectors.redact_option(key, value);
-        }
+    let mask = Some(mask(leader, caller)).filter(|mask| mask.is_for_viewer);
+    v1::ApplicationVersion {
+        shared: None,
+        ..mask.map_or_else(|| version.clone(), |mask| mask.applied(version))
     }
-    version
 }
 
 /// Also returns whether the operation has advanced beyond what the caller knows.

@@ -13,6 +13,7 @@ import {
 import type { TableConnection } from "../gen/weir/v1/connection_pb";
 import { BackfillPreview, type PreviewProps } from "./backfill/BackfillPreview";
 import { Comparison } from "./Comparison";
+import { FieldChanges } from "./FieldChanges";
 
 function describeChange({ change, version, backfill }: DeployApplicationResponse): string {
   if (backfill) return `Version ${version} replays the input and then takes over. A running job continues until then.`;
@@ -47,6 +48,7 @@ export function ChangePreview({
       <Failures failures={failures} />
       <Warnings warnings={cautions} />
       <Text size="sm">{describeChange(response)}</Text>
+      {response.changes.length > 0 && <FieldChanges changes={response.changes} sides={["Deployed", "New"]} />}
       <Verdict verdict={response.verdict} />
       <BackfillPreview response={response} onBackfill={onBackfill} />
       <StateEffects effects={obvious || response.backfill ? [] : response.effects} />

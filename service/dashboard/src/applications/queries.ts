@@ -12,6 +12,18 @@ export function useHistory(name: string) {
   return usePoll(["history", name], (options) => api.applications.getHistory({ name }, options));
 }
 
+/** The changes from the older of two versions to the newer one. */
+export function useChanges(name: string, before: bigint, after: bigint) {
+  return usePoll(
+    ["version changes", name, String(before), String(after)],
+    async (options) => {
+      const { versions } = await api.applications.getHistory({ name, compareWith: before }, options);
+      return versions.find(({ number }) => number === after)?.changes ?? [];
+    },
+    { intervalMs: false },
+  );
+}
+
 export function useCode(name: string, version: ApplicationVersion) {
   return usePoll(
     ["version code", name, String(version.number), version.codeSha256],

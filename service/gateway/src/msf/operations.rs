@@ -129,6 +129,7 @@ impl Call {
     async fn history(&self, name: &str) -> Result<v1::GetHistoryResponse, Error> {
         let request = v1::GetHistoryRequest {
             name: name.to_owned(),
+            compare_with: 0,
         };
         Ok(self
             .caller

@@ -93,7 +93,14 @@ impl Service {
         request_id: &str,
     ) -> Result<Option<v1::ApplicationOperation>, Status> {
         let name = name.to_owned();
-        let history = found(self.api().get_history(v1::GetHistoryRequest { name }).await)?;
+        let history = found(
+            self.api()
+                .get_history(v1::GetHistoryRequest {
+                    name,
+                    compare_with: 0,
+                })
+                .await,
+        )?;
         let mut operations = history.into_iter().flat_map(|it| it.operations);
         Ok(operations.find(|operation| operation.request_id == request_id))
     }

@@ -38,7 +38,10 @@ pub fn classify(
         Change::Update
     } else if planned.parallelism != target.parallelism || leaves_autoscaling {
         Change::Rescale
-    } else if has_content(target, spec, &new.code_sha256) && target.annotations == new.annotations {
+    } else if has_content(target, spec, &new.code_sha256)
+        && target.annotations == new.annotations
+        && (target.shared.is_none() || target.shared == planned.shared)
+    {
         Change::None
     } else {
         Change::Policy

@@ -124,6 +124,7 @@ fn kept(mut plan: Plan, script: &str, previous: &Previous<'_>) -> Result<Planned
     };
     let planned = Planned {
         same_plan_as: Some(previous.version.number),
+        shared: previous.version.shared.clone(),
         ..Planned::new(plan, artifacts)?
     };
     planned.reusing(Some(previous))

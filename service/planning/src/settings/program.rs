@@ -225,6 +225,7 @@ impl<'a> ProgramSettings<'a> {
             graph,
             parallelism,
             warnings,
+            shared: None,
         })
     }
 

@@ -74,6 +74,7 @@ impl Settings<'_> {
             graph,
             parallelism,
             warnings: Vec::new(),
+            shared: None,
         })
     }
 

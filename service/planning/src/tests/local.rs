@@ -9,6 +9,8 @@ use super::{CONNECTORS, COUNT, refusal, script};
 use crate::local::{Local, LocalScript};
 use crate::settings::remove_directories;
 
+static PLANNER: WithoutJava = WithoutJava(Vec::new());
+
 fn spec(fields: &str) -> v1::ApplicationSpec {
     ApplicationFile::from_yaml(&format!("name: orders\ncode: orders.sql\n{fields}"))
         .unwrap()
@@ -29,7 +31,7 @@ fn local_script(text: &str) -> LocalScript<'static> {
     LocalScript {
         text: text.to_owned(),
         python: v1::PythonBundle::default(),
-        planner: &WithoutJava,
+        planner: &PLANNER,
     }
 }
 

@@ -1,0 +1,179 @@
+//! Lists the differences between two versions, for dry runs, diffs and the history. Pure.
+//!
+//! The fields of the application file come from its serialized form, so a new one is compared too.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::{Value, json};
+use weir_application::spec::ApplicationFile;
+use weir_common::secrets::is_reference;
+use weir_connectors_api::ConnectorRegistry;
+use weir_proto::v1;
+use weir_sql::statement::{CATALOG, DATABASE};
+
+const HIDDEN: &str = "******";
+
+/// Hides the secrets of a version.
+#[derive(Clone, Copy)]
+pub struct Mask {
+    pub connectors: ConnectorRegistry,
+    /// Code can use any property or argument as a password, so viewers see no such values other than secret references.
+    pub is_for_viewer: bool,
+}
+
+impl Mask {
+    pub fn applied(self, version: &v1::ApplicationVersion) -> v1::ApplicationVersion {
+        let hide = |key: &str, value: &mut String, is_secret: bool| {
+            *value = if is_secret && !is_reference(value) {
+                HIDDEN.to_owned()
+            } else {
+                self.connectors.redact_option(key, value)
+            };
+        };
+        let mut masked = version.clone();
+        if let Some(spec) = &mut masked.spec {
+            for (group, properties) in &mut spec.properties {
+                for (key, value) in &mut properties.values {
+                    let name = format!("{group}.{key}");
+                    hide(
+                        &name,
+                        value,
+                        self.is_for_viewer || version.secret_properties.contains(&name),
+                    );
+                }
+            }
+            for (key, value) in &mut spec.settings {
+                hide(key, value, false);
+            }
+            // These have their keys in their text.
+            let arguments = spec.arguments.join(" ");
+            for argument in &mut spec.arguments {
+                hide(&arguments, argument, self.is_for_viewer);
+            }
+            hide(&spec.jvm_options.clone(), &mut spec.jvm_options, false);
+        }
+        for entry in masked
+            .shared
+            .iter_mut()
+            .flat_map(|shared| &mut shared.entries)
+        {
+            *entry = weir_sql::catalog::redacted(entry, self.connectors);
+        }
+        masked
+    }
+}
+
+/// The properties that a script uses where a secret belongs.
+pub(crate) fn secret_properties(
+    script: &str,
+    spec: &v1::ApplicationSpec,
+    connectors: ConnectorRegistry,
+) -> Vec<String> {
+    let redacted = weir_sql::redact_script(script, connectors);
+    let is_secret = |name: &String| {
+        let reference = format!("${{{name}}}");
+        script.matches(&reference).count() > redacted.matches(&reference).count()
+    };
+    let groups = spec.properties.iter();
+    let names = groups.flat_map(|(group, properties)| {
+        properties
+            .values
+            .keys()
+            .map(move |key| format!("{group}.{key}"))
+    });
+    names.filter(is_secret).collect()
+}
+
+/// Ordered by field. If only the plans differ, as after a change of the cluster's `job_defaults`, the field is `plan`.
+pub fn between(
+    old: &v1::ApplicationVersion,
+    new: &v1::ApplicationVersion,
+    mask: Mask,
+) -> Vec<v1::FieldChange> {
+    let with_shared = old.shared.is_some() && new.shared.is_some();
+    let [before, after] = [old, new].map(|version| fields(version, with_shared));
+    let [mut old_values, mut new_values] =
+        [old, new].map(|version| fields(&mask.applied(version), with_shared));
+    let mut changed = BTreeSet::from_iter(before.keys().chain(after.keys()));
+    changed.retain(|field| before.get(*field) != after.get(*field));
+    let is_explained = changed.len() > 1;
+    changed.retain(|field| *field != "plan" || !is_explained);
+    let change = |field: &String| v1::FieldChange {
+        field: field.clone(),
+        old_value: old_values.remove(field),
+        new_value: new_values.remove(field),
+    };
+    changed.into_iter().map(change).collect()
+}
+
+fn fields(version: &v1::ApplicationVersion, with_shared: bool) -> BTreeMap<String, String> {
+    // Without `..`, so that a new field cannot be overlooked. The ignored ones say how the version came about, or follow from the others.
+    let v1::ApplicationVersion {
+        spec,
+        code_sha256,
+        code,
+        annotations,
+        shared,
+        plan_sha256,
+        number: _,
+        created_ms: _,
+        created_by: _,
+        author_prefixes: _,
+        updated_from: _,
+        copy_of: _,
+        files_of: _,
+        parallelism: _,
+        program_sha256: _,
+        flink_version: _,
+        secret_properties: _,
+        changes: _,
+    } = version;
+    let short = |sha256: &str| sha256.get(..12).map(str::to_owned);
+    let mut all = json!(spec.as_ref().map(ApplicationFile::from_spec));
+    // The content of the code counts, and not where it came from.
+    (all["code"], all["code_version"]) = (json!(short(code_sha256)), Value::Null);
+    (all["plan"], all["annotations"]) = (json!(short(plan_sha256)), json!(annotations));
+    if let Some(code) = code {
+        all["python"] = json!(short(&code.python_sha256));
+        all["jars"] = code
+            .jars
+            .iter()
+            .map(|jar| (jar.name.clone(), short(&jar.sha256)))
+            .collect();
+    }
+    for entry in shared
+        .iter()
+        .filter(|_| with_shared)
+        .flat_map(|shared| &shared.entries)
+    {
+        let name = entry.name.join(".");
+        let name = name.trim_start_matches(&format!("{CATALOG}.{DATABASE}."));
+        let v1::CatalogEntry {
+            sql,
+            options,
+            comment,
+            default_database,
+            ..
+        } = entry;
+        all["shared"][name] = json!({ "sql": sql, "options": options, "comment": comment, "default_database": default_database });
+    }
+    let mut fields = BTreeMap::new();
+    flatten("", all, &mut fields);
+    fields
+}
+
+fn flatten(path: &str, value: Value, fields: &mut BTreeMap<String, String>) {
+    let text = match value {
+        Value::Object(members) => {
+            for (key, member) in members {
+                flatten(&format!("{path}.{key}"), member, fields);
+            }
+            return;
+        }
+        Value::Null => return,
+        Value::Array(items) if items.is_empty() => return,
+        Value::String(text) => text,
+        other => other.to_string(),
+    };
+    fields.insert(path.trim_start_matches('.').to_owned(), text);
+}
