@@ -10,7 +10,7 @@ use weir_connectors_formats::{DecodeError, Decoded, Decoder, Format, Skipping, r
 use weir_dataflow::{Result, RowKind};
 
 use super::raw_records::RawRecords;
-use super::record::RecordFormat;
+use super::record::{RecordFormat, nullable};
 
 /// One part of each record.
 struct PartDecoder {
@@ -23,6 +23,7 @@ struct PartDecoder {
 
 /// Decodes records into rows with the physical columns that are read.
 pub struct RecordDecoder {
+    /// What a deletion does not know is NULL, whatever the table says.
     schema: SchemaRef,
     key: Option<PartDecoder>,
     value: PartDecoder,
@@ -71,7 +72,7 @@ impl RecordDecoder {
             .find(|field| format.is_upsert || !field.is_nullable());
         Ok(Self {
             required_key: required_key.map(|field| field.name().clone()),
-            schema: Arc::clone(read),
+            schema: nullable(read),
             key: key.transpose()?,
             value: PartDecoder {
                 columns: value.columns,
@@ -100,8 +101,6 @@ impl RecordDecoder {
         })
     }
 
-    /// The rows; which record each came from is always told.
-    ///
     /// # Errors
     /// With the record's index.
     pub fn decode(&mut self, records: &RawRecords) -> std::result::Result<Decoded, DecodeError> {
@@ -202,29 +201,20 @@ impl RecordDecoder {
                 }
             });
         }
-        let nullable = self.schema.fields().iter().map(|field| {
-            // What a deletion does not know is NULL, whatever the table says.
-            field.as_ref().clone().with_nullable(true)
-        });
-        let schema = Arc::new(arrow::datatypes::Schema::new(nullable.collect::<Vec<_>>()));
         let options = RecordBatchOptions::new().with_row_count(Some(picked.len()));
         let columns = columns.into_iter().flatten().collect();
-        RecordBatch::try_new_with_options(schema, columns, &options)
+        RecordBatch::try_new_with_options(Arc::clone(&self.schema), columns, &options)
     }
 }
 
 /// The rows of a record, which are the next ones from `first` on.
 fn rows_of(decoded: &Decoded, record: usize, first: usize) -> Range<usize> {
-    let origins = decoded
-        .record_of_row
-        .as_deref()
-        .unwrap_or_default()
-        .iter()
-        .skip(first);
+    let origins = decoded.record_of_row.as_deref();
+    let is_own = |row: &usize| origins.map_or(*row, |origins| origins[*row] as usize) == record;
     first
         ..first
-            + origins
-                .take_while(|origin| **origin as usize == record)
+            + (first..decoded.columns.num_rows())
+                .take_while(is_own)
                 .count()
 }
 
@@ -256,15 +246,15 @@ fn decode_part(
     records: &RawRecords,
     bytes: impl Fn(&RawRecords, usize) -> Option<&[u8]>,
 ) -> std::result::Result<Decoded, DecodeError> {
-    let present: Vec<usize> = (0..records.len())
-        .filter(|index| bytes(records, *index).is_some())
-        .collect();
-    let parts: Vec<&[u8]> = present
-        .iter()
-        .filter_map(|index| bytes(records, *index))
-        .collect();
+    let mut parts = Vec::with_capacity(records.len());
+    parts.extend((0..records.len()).filter_map(|index| bytes(records, index)));
+    if parts.len() == records.len() {
+        return part.decoder.decode(&parts);
+    }
+    let present =
+        Vec::from_iter((0..records.len()).filter(|index| bytes(records, *index).is_some()));
     let decoded = renumber(part.decoder.decode(&parts), &present)?;
-    if part.has_nulls && present.len() < records.len() {
+    if part.has_nulls {
         return with_nulls(&decoded.columns, &present, records.len()).map_err(|error| {
             DecodeError {
                 record: 0,

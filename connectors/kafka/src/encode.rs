@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use arrow::array::{Array, AsArray, RecordBatch, RecordBatchOptions, UInt32Array};
 use arrow::buffer::NullBuffer;
-use arrow::datatypes::{Schema, SchemaRef, TimestampMillisecondType};
+use arrow::datatypes::{SchemaRef, TimestampMillisecondType};
 use weir_connectors_formats::{EncodedRecords, Encoder, Format};
 use weir_connectors_support::changelog_key::ChangelogKey;
 use weir_dataflow::{Batch, Error, Result, RowKind};
 
 use super::metadata;
-use super::record::{Part, RecordFormat};
+use super::record::{Part, RecordFormat, nullable};
 use super::topics::Topics;
 
 /// One part of each record.
@@ -33,6 +33,10 @@ pub struct RecordEncoder {
     addresses: Addresses,
     /// Set for a changelog.
     pub changelog_key: Option<ChangelogKey>,
+    /// Whether the records keep their rows, for dead letters.
+    pub keeps_rows: bool,
+    /// Of the latest batch. Kept for its memory.
+    keys: EncodedRecords,
 }
 
 /// Records that wait to be sent.
@@ -50,6 +54,8 @@ pub struct Records {
     has_key: Vec<bool>,
     /// Whether a record has a value; empty: all have.
     has_value: Vec<bool>,
+    /// One row for each record, if they are kept.
+    rows: Vec<RecordBatch>,
 }
 
 impl PartEncoder {
@@ -91,12 +97,6 @@ fn mark(marks: &mut Vec<bool>, before: usize, rows: usize, has: Option<impl Fn(u
     }
 }
 
-fn nullable(schema: &SchemaRef) -> SchemaRef {
-    let fields = schema.fields().iter();
-    let fields = fields.map(|field| field.as_ref().clone().with_nullable(true));
-    Arc::new(Schema::new(fields.collect::<Vec<_>>()))
-}
-
 impl RecordEncoder {
     /// For rows of `schema`, which are written to `topics`.
     pub fn new(format: &RecordFormat, topics: &Topics, schema: &SchemaRef) -> Result<Self> {
@@ -110,17 +110,32 @@ impl RecordEncoder {
             is_upsert: format.is_upsert,
             addresses: Addresses::new(topics, schema)?,
             changelog_key: None,
+            keeps_rows: false,
+            keys: EncodedRecords::default(),
         })
     }
 
     /// Appends one record a row. Of upserts, those that take a row away have no value; a `-U` before the `+U` of its key is left out.
+    /// After an error, `out` is unchanged.
     pub fn encode(&mut self, batch: &Batch, out: &mut Records) -> Result<()> {
-        let mut keys = EncodedRecords::default();
+        let (before, mut keys) = (out.len(), std::mem::take(&mut self.keys));
+        keys.clear();
+        let encoded = self.encode_with(batch, &mut keys, out);
+        self.keys = keys;
+        encoded.inspect_err(|_| out.truncate(before))
+    }
+
+    fn encode_with(
+        &mut self,
+        batch: &Batch,
+        keys: &mut EncodedRecords,
+        out: &mut Records,
+    ) -> Result<()> {
         if let Some(key) = &mut self.key {
-            key.encode(batch, &mut keys)?;
+            key.encode(batch, keys)?;
         }
         let left = match batch.kinds() {
-            Some(kinds) if self.is_upsert => Some(without_replaced(kinds, &keys)),
+            Some(kinds) if self.is_upsert => Some(without_replaced(kinds, keys)),
             _ => None,
         };
         let Some(left) = left.filter(|left| left.len() < batch.num_rows()) else {
@@ -161,6 +176,8 @@ impl RecordEncoder {
                 && missing.is_none_or(|nulls| nulls.is_valid(row))
         });
         mark(&mut out.has_value, before, rows, has);
+        out.rows
+            .extend(self.keeps_rows.then(|| batch.data().clone()));
         Ok(())
     }
 }
@@ -180,6 +197,22 @@ impl Records {
     /// Number of records.
     pub fn len(&self) -> usize {
         self.values.ends.len()
+    }
+
+    /// Of all keys and values.
+    pub fn bytes(&self) -> usize {
+        self.values.bytes.len() + self.keys.as_ref().map_or(0, |keys| keys.bytes.len())
+    }
+
+    /// The batch and the position of a record's row, if rows are kept.
+    pub fn row(&self, mut index: usize) -> Option<(&RecordBatch, usize)> {
+        for rows in &self.rows {
+            if index < rows.num_rows() {
+                return Some((rows, index));
+            }
+            index -= rows.num_rows();
+        }
+        None
     }
 
     /// The topic that a row names, if rows do.
@@ -221,16 +254,21 @@ impl Records {
 
     /// Empties it and keeps the memory.
     pub fn clear(&mut self) {
-        if let Some(keys) = &mut self.keys {
-            keys.clear();
+        self.truncate(0);
+        self.rows.clear();
+    }
+
+    fn truncate(&mut self, len: usize) {
+        for part in self.keys.iter_mut().chain([&mut self.values]) {
+            part.ends.truncate(len);
+            part.bytes.truncate(part.ends.last().copied().unwrap_or(0));
         }
-        self.values.clear();
-        self.hashes.clear();
-        self.has_key.clear();
-        self.has_value.clear();
-        self.topics.clear();
-        self.timestamps_ms.clear();
-        self.headers.clear();
+        self.hashes.truncate(len);
+        self.has_key.truncate(len);
+        self.has_value.truncate(len);
+        self.topics.truncate(len);
+        self.timestamps_ms.truncate(len);
+        self.headers.truncate(len);
     }
 }
 

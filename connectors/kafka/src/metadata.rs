@@ -8,6 +8,7 @@ use arrow::array::{
 };
 use arrow::compute::{cast, take};
 use arrow::datatypes::{DataType, Field, Schema, TimeUnit};
+use rdkafka::Timestamp;
 use weir_connectors_api::options::quoted;
 use weir_connectors_formats::Format;
 use weir_dataflow::types::{LogicalField, LogicalType, METADATA_KEY};
@@ -97,10 +98,11 @@ fn is_castable(column: &DataType, metadata: &DataType, is_written: bool) -> bool
 
 /// What has to be kept of records besides their values.
 pub fn wanted(schema: &Schema) -> Wanted {
-    let has = |name: &str| schema.fields().iter().any(|field| key(field) == Some(name));
     Wanted {
-        headers: has("headers"),
-        timestamp_types: has("timestamp-type"),
+        headers: schema
+            .fields()
+            .iter()
+            .any(|field| key(field) == Some("headers")),
         ..Wanted::default()
     }
 }
@@ -113,20 +115,29 @@ pub fn column(
     records_of_rows: &UInt32Array,
 ) -> Result<ArrayRef> {
     let rows = records_of_rows.len();
-    let of_record = |values: &[i64]| {
-        let rows = records_of_rows.values().iter();
-        rows.map(|record| values.get(*record as usize).copied().unwrap_or(0))
-            .collect::<Vec<_>>()
-    };
+    let entries =
+        (records_of_rows.values().iter()).map(|record| &records.entries[*record as usize]);
+    let timestamps = entries.clone().map(|entry| match entry.timestamp {
+        Timestamp::NotAvailable => ("NoTimestampType", 0),
+        Timestamp::CreateTime(ms) => ("CreateTime", ms),
+        Timestamp::LogAppendTime(ms) => ("LogAppendTime", ms),
+    });
     Ok(match key {
         "topic" => Arc::new(StringArray::from(vec![split.topic.as_str(); rows])),
         "partition" => Arc::new(Int32Array::from(vec![split.partition; rows])),
-        "offset" => Arc::new(Int64Array::from(of_record(&records.offsets))),
+        "offset" => Arc::new(Int64Array::from_iter_values(
+            entries.map(|entry| entry.offset),
+        )),
         "timestamp" => Arc::new(
-            TimestampMillisecondArray::from(of_record(&records.timestamps_ms)).with_timezone("UTC"),
+            TimestampMillisecondArray::from_iter_values(timestamps.map(|(_, ms)| ms))
+                .with_timezone("UTC"),
         ),
-        "timestamp-type" => take(&records.timestamp_types(), records_of_rows, None)?,
-        "leader-epoch" => take(&records.leader_epochs(), records_of_rows, None)?,
+        "timestamp-type" => Arc::new(StringArray::from_iter_values(
+            timestamps.map(|(name, _)| name),
+        )),
+        "leader-epoch" => Arc::new(Int32Array::from_iter(
+            entries.map(|entry| entry.leader_epoch),
+        )),
         "headers" => take(&records.headers(), records_of_rows, None)?,
         _ => {
             return Err(Error::Config(format!(

@@ -6,7 +6,7 @@ use super::ffi::consume::Message;
 use super::raw_records::{RawRecords, Wanted};
 use super::split::Split;
 
-/// The limits of one part: records, and roughly the bytes of their values.
+/// The limits of one part: records, and roughly the bytes of their keys and values.
 const PART_RECORDS: usize = 4096;
 const PART_BYTES: usize = 1 << 20;
 /// A new part has room for at most so many more runs of records like its first.
@@ -20,7 +20,7 @@ pub enum Fetched {
     NoMoreSplits,
     /// This topic is gone, and none of its records is missed or the gap is accepted.
     Deleted(String),
-    Records(Box<RawRecords>),
+    Records(RawRecords),
     /// The new state of a split that has changed without a record, or has reached its end.
     Moved(u32, Split),
     /// Splits whose records of that time are all in earlier parts.
@@ -76,15 +76,14 @@ impl Outbox {
             fill(part, &mut records);
         }
         while !records.is_empty() {
-            let values = records.iter().filter_map(Message::value);
-            let mean_bytes = values.map(<[u8]>::len).sum::<usize>() / records.len() + 1;
+            let mean_bytes = records.iter().map(Message::size).sum::<usize>() / records.len() + 1;
             let expected = (records.len() + following.min(RESERVED_RUNS * records.len()))
                 .min(PART_RECORDS)
                 .min(PART_BYTES / mean_bytes + 2);
-            let mut part = RawRecords::new(split, self.wanted, expected * mean_bytes * 9 / 8);
-            part.reserve(expected);
+            let mut part =
+                RawRecords::new(split, self.wanted, expected, expected * mean_bytes * 9 / 8);
             fill(&mut part, &mut records);
-            self.push(Fetched::Records(Box::new(part)));
+            self.push(Fetched::Records(part));
         }
     }
 
@@ -95,7 +94,7 @@ impl Outbox {
             .parts
             .pop_front_if(|part| matches!(part, Fetched::Records(records) if admits(records)))
         {
-            taken.push(*records);
+            taken.push(records);
         }
         taken
     }

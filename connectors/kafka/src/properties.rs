@@ -36,6 +36,7 @@ pub struct SendSettings {
     pub batch_bytes: usize,
     /// 'acks' is 'all'.
     pub waits_for_replicas: bool,
+    pub is_idempotent: bool,
     pub delivery_timeout: Duration,
     pub producer: Native,
 }
@@ -326,6 +327,7 @@ fn send_settings(reader: &OptionReader<'_>, client: &ClientSettings) -> Result<S
         linger: millis(linger),
         batch_bytes: usize::try_from(batch_bytes).unwrap_or(usize::MAX),
         waits_for_replicas,
+        is_idempotent,
         delivery_timeout: millis(delivery_timeout),
         producer,
     })

@@ -2,18 +2,17 @@
 
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, BinaryBuilder, Int32Array, MapBuilder, StringArray, StringBuilder};
+use arrow::array::{ArrayRef, BinaryBuilder, MapBuilder, StringBuilder};
 use rdkafka::Timestamp;
 
 use super::consumer::Position;
 use super::ffi::consume::Message;
 
-/// What is kept besides values, offsets, leader epochs and times.
+/// What is kept besides values and their [`Entry`].
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Wanted {
     pub keys: bool,
     pub headers: bool,
-    pub timestamp_types: bool,
     /// The headers that can name the schemas of the key and the value.
     pub id_headers: [Option<&'static [u8]>; 2],
 }
@@ -22,168 +21,129 @@ pub struct Wanted {
 pub struct RawRecords {
     /// Number of the split, as the fetcher numbers them.
     pub split: u32,
+    /// The key and then the value of each record.
     bytes: Vec<u8>,
-    /// End of each payload in `bytes`; `None`: the record has no value.
-    ends: Vec<(usize, bool)>,
-    keys: Option<Keys>,
-    headers: Option<MapBuilder<StringBuilder, BinaryBuilder>>,
-    timestamp_types: Option<Vec<&'static str>>,
-    id_headers: [Option<&'static [u8]>; 2],
-    leader_epochs: Vec<Option<i32>>,
-    pub offsets: Vec<i64>,
-    pub timestamps_ms: Vec<i64>,
+    pub entries: Vec<Entry>,
+    wanted: Wanted,
+    headers: Option<Box<MapBuilder<StringBuilder, BinaryBuilder>>>,
+}
+
+/// One record.
+#[derive(Clone, Copy)]
+pub struct Entry {
+    /// Where its key and its value begin in the buffer, and where it ends.
+    bounds: [usize; 3],
+    has_key: bool,
+    has_value: bool,
+    pub offset: i64,
+    pub timestamp: Timestamp,
+    pub leader_epoch: Option<i32>,
 }
 
 impl RawRecords {
-    /// No records, and room for so many bytes of values.
-    pub fn new(split: u32, wanted: Wanted, payload_bytes: usize) -> Self {
-        let headers = || MapBuilder::new(None, StringBuilder::new(), BinaryBuilder::new());
+    /// No records, and room for so many of them and their bytes.
+    pub fn new(split: u32, wanted: Wanted, records: usize, bytes: usize) -> Self {
         Self {
             split,
-            keys: wanted.keys.then(Keys::default),
-            headers: wanted.headers.then(headers),
-            timestamp_types: wanted.timestamp_types.then(Vec::new),
-            id_headers: wanted.id_headers,
-            leader_epochs: Vec::new(),
-            bytes: Vec::with_capacity(payload_bytes),
-            ends: Vec::new(),
-            offsets: Vec::new(),
-            timestamps_ms: Vec::new(),
+            bytes: Vec::with_capacity(bytes),
+            entries: Vec::with_capacity(records),
+            wanted,
+            headers: wanted.headers.then(|| Box::new(no_headers())),
         }
     }
 
-    pub fn reserve(&mut self, records: usize) {
-        self.ends.reserve(records);
-        self.leader_epochs.reserve(records);
-        self.offsets.reserve(records);
-        self.timestamps_ms.reserve(records);
-    }
-
     pub fn len(&self) -> usize {
-        self.offsets.len()
+        self.entries.len()
     }
 
     /// Where reading continues after a record.
     pub fn position_after(&self, index: usize) -> Option<Position> {
-        let leader_epoch = self.leader_epochs.get(index).copied().flatten();
-        Some((self.offsets.get(index)? + 1, leader_epoch))
+        let entry = self.entries.get(index)?;
+        Some((entry.offset + 1, entry.leader_epoch))
     }
 
-    /// Of all values together.
+    /// Of all keys and values together.
     pub fn payload_bytes(&self) -> usize {
         self.bytes.len()
     }
 
     /// The value of a record; `None`: it has none.
     pub fn payload(&self, index: usize) -> Option<&[u8]> {
-        piece(&self.bytes, &self.ends, index)
+        let entry = self.entries.get(index).filter(|entry| entry.has_value)?;
+        self.bytes.get(entry.bounds[1]..entry.bounds[2])
     }
 
     /// The key of a record; `None`: it has none, or keys are not fetched.
     pub fn key(&self, index: usize) -> Option<&[u8]> {
-        let keys = self.keys.as_ref()?;
-        piece(&keys.bytes, &keys.ends, index)
+        let entry = self.entries.get(index).filter(|entry| entry.has_key)?;
+        self.bytes.get(entry.bounds[0]..entry.bounds[1])
     }
 
-    /// A copy of some records, without their headers, epochs and timestamp types.
+    /// A copy of some records, without their headers.
     pub fn select(&self, indexes: &[usize]) -> Self {
-        let mut selected = self.empty_copy(0);
-        selected.copy(self, indexes.iter().copied());
+        let mut selected = Self::new(self.split, Wanted::default(), indexes.len(), 0);
+        for index in indexes {
+            selected.copy(self, self.entries[*index]);
+        }
         selected
     }
 
     /// Like [`Self::select`], of all records here and in parts of any split.
     pub fn followed_by(&self, others: &[Self]) -> Self {
         let parts = || std::iter::once(self).chain(others);
-        let mut all = self.empty_copy(parts().map(Self::payload_bytes).sum());
-        all.reserve(parts().map(Self::len).sum());
-        parts().for_each(|part| all.copy(part, 0..part.len()));
+        let (records, bytes) = (
+            parts().map(Self::len).sum(),
+            parts().map(Self::payload_bytes).sum(),
+        );
+        let mut all = Self::new(self.split, Wanted::default(), records, bytes);
+        for part in parts() {
+            for entry in &part.entries {
+                all.copy(part, *entry);
+            }
+        }
         all
     }
 
-    fn empty_copy(&self, payload_bytes: usize) -> Self {
-        let wanted = Wanted {
-            keys: self.keys.is_some(),
-            ..Wanted::default()
-        };
-        Self::new(self.split, wanted, payload_bytes)
-    }
-
-    fn copy(&mut self, from: &Self, indexes: impl Iterator<Item = usize>) {
-        for index in indexes {
-            self.append(
-                from.key(index),
-                from.payload(index),
-                from.offsets[index],
-                from.timestamps_ms[index],
-            );
-        }
+    fn copy(&mut self, from: &Self, entry: Entry) {
+        let [start, _, end] = entry.bounds;
+        let bounds = entry.bounds.map(|bound| bound - start + self.bytes.len());
+        self.bytes.extend_from_slice(&from.bytes[start..end]);
+        self.entries.push(Entry { bounds, ..entry });
     }
 
     /// Adds a record with all that is kept of it.
     pub fn push(&mut self, record: &Message<'_>) {
-        let (timestamp_type, timestamp_ms) = match record.timestamp() {
-            Timestamp::NotAvailable => ("NoTimestampType", 0),
-            Timestamp::CreateTime(ms) => ("CreateTime", ms),
-            Timestamp::LogAppendTime(ms) => ("LogAppendTime", ms),
-        };
-        if let Some(types) = &mut self.timestamp_types {
-            types.push(timestamp_type);
-        }
-        self.leader_epochs.push(record.leader_epoch());
         if let Some(all) = &mut self.headers {
             push_headers(all, record);
         }
-        if let (Some(name), Some(keys), Some(_)) =
-            (self.id_headers[0], &mut self.keys, record.key())
-        {
-            push_id_header(&mut keys.bytes, name, record);
+        let (key, value) = (record.key().filter(|_| self.wanted.keys), record.value());
+        let mut bounds = [self.bytes.len(); 3];
+        for (index, part) in [key, value].into_iter().enumerate() {
+            if let (Some(name), Some(_)) = (self.wanted.id_headers[index], part) {
+                push_id_header(&mut self.bytes, name, record);
+            }
+            self.bytes.extend_from_slice(part.unwrap_or_default());
+            bounds[index + 1] = self.bytes.len();
         }
-        if let (Some(name), Some(_)) = (self.id_headers[1], record.value()) {
-            push_id_header(&mut self.bytes, name, record);
-        }
-        self.append(record.key(), record.value(), record.offset(), timestamp_ms);
+        self.entries.push(Entry {
+            bounds,
+            has_key: key.is_some(),
+            has_value: value.is_some(),
+            offset: record.offset(),
+            timestamp: record.timestamp(),
+            leader_epoch: record.leader_epoch(),
+        });
     }
 
-    /// Adds a record.
-    pub fn append(
-        &mut self,
-        key: Option<&[u8]>,
-        payload: Option<&[u8]>,
-        offset: i64,
-        timestamp_ms: i64,
-    ) {
-        self.bytes.extend_from_slice(payload.unwrap_or_default());
-        self.ends.push((self.bytes.len(), payload.is_some()));
-        if let Some(keys) = &mut self.keys {
-            keys.bytes.extend_from_slice(key.unwrap_or_default());
-            keys.ends.push((keys.bytes.len(), key.is_some()));
-        }
-        self.offsets.push(offset);
-        self.timestamps_ms.push(timestamp_ms);
+    /// A map for each record; none if they are not fetched.
+    pub fn headers(&self) -> ArrayRef {
+        let headers = self.headers.as_deref();
+        Arc::new(headers.map_or_else(|| no_headers().finish(), MapBuilder::finish_cloned))
     }
 }
 
-impl RawRecords {
-    /// A map for each record; none if they are not fetched.
-    pub fn headers(&self) -> ArrayRef {
-        let headers = self.headers.as_ref();
-        Arc::new(headers.map_or_else(
-            || MapBuilder::new(None, StringBuilder::new(), BinaryBuilder::new()).finish(),
-            MapBuilder::finish_cloned,
-        ))
-    }
-
-    pub fn leader_epochs(&self) -> ArrayRef {
-        Arc::new(self.leader_epochs.iter().collect::<Int32Array>())
-    }
-
-    /// Flink's names of them; none if they are not fetched.
-    pub fn timestamp_types(&self) -> ArrayRef {
-        Arc::new(StringArray::from(
-            self.timestamp_types.clone().unwrap_or_default(),
-        ))
-    }
+fn no_headers() -> MapBuilder<StringBuilder, BinaryBuilder> {
+    MapBuilder::new(None, StringBuilder::new(), BinaryBuilder::new())
 }
 
 /// Starts a key or a value with the header that names its schema, if the record has it.
@@ -210,20 +170,46 @@ fn push_headers(all: &mut MapBuilder<StringBuilder, BinaryBuilder>, record: &Mes
     }
 }
 
-/// The keys of records.
-#[derive(Default)]
-struct Keys {
-    bytes: Vec<u8>,
-    /// As of the payloads.
-    ends: Vec<(usize, bool)>,
+#[cfg(test)]
+impl RawRecords {
+    /// Records with these keys and values.
+    pub fn of(records: &[[Option<&str>; 2]]) -> Self {
+        let mut all = Self::new(0, Wanted::default(), 0, 0);
+        for (offset, [key, value]) in (0..).zip(records) {
+            let start = all.bytes.len();
+            let [middle, end] = [key, value].map(|part| {
+                all.bytes.extend(part.unwrap_or_default().bytes());
+                all.bytes.len()
+            });
+            all.entries.push(Entry {
+                bounds: [start, middle, end],
+                has_key: key.is_some(),
+                has_value: value.is_some(),
+                offset,
+                timestamp: Timestamp::NotAvailable,
+                leader_epoch: None,
+            });
+        }
+        all
+    }
 }
 
-/// A part's bytes among those of all.
-fn piece<'a>(bytes: &'a [u8], ends: &[(usize, bool)], index: usize) -> Option<&'a [u8]> {
-    let before = index.checked_sub(1).and_then(|before| ends.get(before));
-    let start = before.map_or(0, |(end, _)| *end);
-    match ends.get(index) {
-        Some((end, true)) => bytes.get(start..*end),
-        _ => None,
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn copies_keep_absent_and_empty_parts_apart() {
+        let records = [
+            [Some("k"), None],
+            [None, Some("value")],
+            [Some(""), Some("")],
+        ];
+        let merged = RawRecords::of(&records[..1]).followed_by(&[RawRecords::of(&records[1..])]);
+        let selected = merged.select(&[2, 0, 1]);
+        for (index, original) in [2, 0, 1].into_iter().enumerate() {
+            let expected = records[original].map(|part| part.map(str::as_bytes));
+            assert_eq!([selected.key(index), selected.payload(index)], expected);
+        }
     }
 }

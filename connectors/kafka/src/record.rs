@@ -89,6 +89,13 @@ impl Schemas {
     }
 }
 
+/// The schema with NULL allowed in every field.
+pub fn nullable(schema: &SchemaRef) -> SchemaRef {
+    let fields = schema.fields().iter();
+    let fields = fields.map(|field| field.as_ref().clone().with_nullable(true));
+    Arc::new(Schema::new(fields.collect::<Vec<_>>()))
+}
+
 impl RecordFormat {
     /// `table`: all columns; `primary_key`: places in it.
     ///

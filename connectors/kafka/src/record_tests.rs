@@ -6,11 +6,12 @@ use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use weir_connectors_api::OptionReader;
 use weir_connectors_api::testing::options;
 use weir_dataflow::testing::{batch, format_rows};
+use weir_dataflow::types::METADATA_KEY;
 use weir_dataflow::{Batch, Result};
 
 use super::decode::RecordDecoder;
 use super::encode::{RecordEncoder, Records};
-use super::raw_records::{RawRecords, Wanted};
+use super::raw_records::RawRecords;
 use super::record::RecordFormat;
 use super::topics::Topics;
 
@@ -48,17 +49,7 @@ fn texts(format: &RecordFormat, rows: &str) -> Vec<[Option<String>; 2]> {
 }
 
 fn rows(format: &RecordFormat, read: &SchemaRef, records: &[[Option<&str>; 2]]) -> Vec<String> {
-    let mut raw = RawRecords::new(
-        0,
-        Wanted {
-            keys: true,
-            ..Wanted::default()
-        },
-        0,
-    );
-    for [key, value] in records {
-        raw.append(key.map(str::as_bytes), value.map(str::as_bytes), 0, 0);
-    }
+    let raw = RawRecords::of(records);
     let mut decoder = RecordDecoder::new(format, read, &table()).unwrap();
     let decoded = decoder.decode(&raw).ok().unwrap();
     let rows = match decoded.kinds {
@@ -145,13 +136,7 @@ fn columns_of_a_missing_key_are_null_unless_they_cannot_be() {
 
     let required = format("upsert-kafka", &[UPSERT, &excepted].concat(), &[0]).unwrap();
     let mut decoder = RecordDecoder::new(&required, &table(), &table()).unwrap();
-    let wanted = Wanted {
-        keys: true,
-        ..Wanted::default()
-    };
-    let mut raw = RawRecords::new(0, wanted, 0);
-    raw.append(Some(br#"{"k_id":1}"#), Some(value.as_bytes()), 0, 0);
-    raw.append(None, Some(value.as_bytes()), 0, 0);
+    let raw = RawRecords::of(&[[Some(r#"{"k_id":1}"#), Some(value)], [None, Some(value)]]);
     let error = decoder.decode(&raw).err().unwrap();
     assert_eq!(error.record, 1);
     assert!(error.reason.contains("no key, but column 'k_id'"));
@@ -346,23 +331,14 @@ fn a_record_with_a_bad_key_or_value_is_skipped_once() {
         .row_problems
         .with_dead_letters(weir_proto::v1::DeadLetters::DroppedAndFailed);
     let format = format("kafka", KEYED, &[]).unwrap();
-    let mut raw = RawRecords::new(
-        0,
-        Wanted {
-            keys: true,
-            ..Wanted::default()
-        },
-        0,
-    );
-    for (key, value) in [
-        ("{}", "{}"),
-        ("?", "{}"),
-        ("{}", "{}"),
-        ("{}", "?"),
-        ("?", "?"),
-    ] {
-        raw.append(Some(key.as_bytes()), Some(value.as_bytes()), 0, 0);
-    }
+    let records = [
+        ["{}", "{}"],
+        ["?", "{}"],
+        ["{}", "{}"],
+        ["{}", "?"],
+        ["?", "?"],
+    ];
+    let raw = RawRecords::of(&records.map(|parts| parts.map(Some)));
     let skipping = weir_connectors_formats::Skipping::new(&info, format.kind());
     let mut decoder = RecordDecoder::new(&format, &table(), &table()).unwrap();
     let decoded = decoder.decode_skipping(&raw, skipping, &[0]).unwrap();
@@ -371,4 +347,49 @@ fn a_record_with_a_bad_key_or_value_is_skipped_once() {
     assert_eq!(skipped, [0, 1, 3, 4]);
     assert_eq!(decoded.skipped[0].reason, "skipped by command");
     assert!(decoded.skipped[1].reason.starts_with("invalid key"));
+}
+
+#[test]
+fn a_failed_batch_leaves_the_held_records_unchanged() {
+    let topic = Field::new("topic", DataType::Utf8, true)
+        .with_metadata([(METADATA_KEY.to_owned(), "topic".to_owned())].into());
+    let schema = Arc::new(Schema::new(vec![
+        Field::new("id", DataType::Int32, true),
+        topic,
+    ]));
+    let options = options(&[("format", "csv")]);
+    let format = RecordFormat::read(&OptionReader::new("kafka", &options), &schema, &[]).unwrap();
+    let topics = Topics::Named(vec!["t".to_owned(), "u".to_owned()]);
+    let mut encoder = RecordEncoder::new(&format, &topics, &schema).unwrap();
+    encoder.keeps_rows = true;
+    let mut records = Records::default();
+    let outcomes = ["1 t", "2 u\n3 other", "4 u\n5 t"].map(|rows| {
+        encoder
+            .encode(&batch(&schema, rows).unwrap(), &mut records)
+            .is_ok()
+    });
+    assert_eq!(outcomes, [true, false, true]);
+    let written = (0..records.len()).map(|index| {
+        let value = String::from_utf8_lossy(records.record(index).1.unwrap());
+        format!(
+            "{value} {} {}",
+            records.topic(index).unwrap(),
+            records.row(index).unwrap().1
+        )
+    });
+    assert_eq!(Vec::from_iter(written), ["1 t 0", "4 u 0", "5 t 1"]);
+}
+
+#[test]
+fn a_record_keeps_its_own_row_when_a_replaced_one_is_left_out() {
+    let pairs = [("key.format", "json"), ("value.format", "json")];
+    let format = format("upsert-kafka", &pairs, &[0]).unwrap();
+    let mut encoder =
+        RecordEncoder::new(&format, &Topics::Named(vec!["t".to_owned()]), &table()).unwrap();
+    encoder.keeps_rows = true;
+    let mut records = Records::default();
+    let changes = batch(&table(), "-U 1 a old\n+U 1 a new").unwrap();
+    encoder.encode(&changes, &mut records).unwrap();
+    let (rows, row) = records.row(0).unwrap();
+    assert_eq!(rows.slice(row, 1), changes.data().slice(1, 1));
 }

@@ -33,9 +33,9 @@ impl SchemaLookup {
         }
         let (schemas, split) = (self.schemas.clone(), split.clone());
         let look_up = move || {
-            for (index, offset) in records.offsets.iter().enumerate() {
+            for (index, entry) in records.entries.iter().enumerate() {
                 let found = schemas.look_up(records.key(index), records.payload(index));
-                found.map_err(|error| at(&split, *offset, &error))?;
+                found.map_err(|error| at(&split, entry.offset, &error))?;
             }
             Ok(records)
         };

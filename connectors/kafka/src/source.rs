@@ -194,7 +194,7 @@ impl KafkaSource {
                     .splits
                     .get(records.split as usize)
                     .ok_or_else(unknown_split)?;
-                let admitted = self.schemas.admit(*records, split)?;
+                let admitted = self.schemas.admit(records, split)?;
                 return admitted.map_or(Ok(()), |records| self.decode_with_following(records));
             }
             Fetched::Quiet {
@@ -259,7 +259,7 @@ impl KafkaSource {
         let position = |record: usize| {
             let parts = std::iter::once(&first).chain(&others);
             let mut records =
-                parts.flat_map(|part| part.offsets.iter().map(|offset| (part.split, *offset)));
+                parts.flat_map(|part| part.entries.iter().map(|entry| (part.split, entry.offset)));
             let found = records.nth(record).and_then(|(split, offset)| {
                 Some(describe(self.splits.get(split as usize)?, offset))
             });
@@ -306,7 +306,7 @@ impl KafkaSource {
             .get(records.split as usize)
             .ok_or_else(unknown_split)?;
         let (topic, partition) = (&*split.topic, split.partition);
-        let offset = |record: usize| records.offsets.get(record).copied().unwrap_or(-1);
+        let offset = |record: usize| records.entries.get(record).map_or(-1, |entry| entry.offset);
         let position = |record: usize| describe(split, offset(record));
         let listed = self.skipped_records.find(
             records.len(),
@@ -372,14 +372,13 @@ impl KafkaSource {
     /// Puts the metadata columns between the decoded ones.
     fn assemble(&self, split: &Split, records: &RawRecords, decoded: Decoded) -> Result<Batch> {
         let rows = decoded.columns.num_rows() as u32;
-        let mut records_of_rows = UInt32Array::from(Vec::<u32>::new());
-        if self.layout.has_metadata() {
-            let every_one = || (0..rows).collect();
-            let of_rows: Vec<u32> = decoded.record_of_row.clone().unwrap_or_else(every_one);
-            records_of_rows = of_rows.into();
-        }
+        let records_of_rows = self.layout.has_metadata().then(|| {
+            let origins = decoded.record_of_row.clone();
+            UInt32Array::from(origins.unwrap_or_else(|| (0..rows).collect()))
+        });
         self.layout.assemble(decoded, |key, field| {
-            let column = metadata::column(key, split, records, &records_of_rows)?;
+            let records_of_rows = records_of_rows.as_ref().expect("the layout has metadata");
+            let column = metadata::column(key, split, records, records_of_rows)?;
             match column.data_type() == field.data_type() {
                 true => Ok(column),
                 false => Ok(arrow::compute::cast(&column, field.data_type())?),

@@ -5,10 +5,10 @@ use std::ptr::{self, NonNull};
 use std::sync::Arc;
 use std::time::Duration;
 
-use rdkafka::bindings as sys;
 use rdkafka::error::{IsError, KafkaError, KafkaResult, RDKafkaErrorCode};
 use rdkafka::producer::{BaseProducer, Producer, ProducerContext};
 use rdkafka::types::RDKafkaRespErr;
+use rdkafka::{TopicPartitionList, bindings as sys};
 
 /// The key and the value of a record.
 pub type KeyValue<'a> = (Option<&'a [u8]>, Option<&'a [u8]>);
@@ -36,6 +36,38 @@ pub fn flush<C: ProducerContext>(producer: &BaseProducer<C>, timeout: Duration) 
     // SAFETY: the client is alive while it is borrowed.
     let result = unsafe { sys::rd_kafka_flush(producer.client().native_ptr(), millis(timeout)) };
     !result.is_error()
+}
+
+/// Partitions whose records stay queued. It must be dropped before their producer.
+pub struct Paused(TopicPartitionList);
+
+impl Paused {
+    /// Waits for the client's main thread.
+    pub fn new<C: ProducerContext>(
+        producer: &BaseProducer<C>,
+        partitions: TopicPartitionList,
+    ) -> Self {
+        // SAFETY: the client and the list are alive, and each index is below the list's count.
+        unsafe {
+            sys::rd_kafka_pause_partitions(producer.client().native_ptr(), partitions.ptr());
+            // librdkafka never answers a request to resume a partition that is not paused.
+            for index in (0..(*partitions.ptr()).cnt).rev() {
+                if (*(*partitions.ptr()).elems.offset(index as isize))
+                    .err
+                    .is_error()
+                {
+                    sys::rd_kafka_topic_partition_list_del_by_idx(partitions.ptr(), index);
+                }
+            }
+        }
+        Self(partitions)
+    }
+
+    /// Waits for the client's main thread. The broker threads notice it at the next [`flush`].
+    pub fn resume<C: ProducerContext>(self, producer: &BaseProducer<C>) {
+        // SAFETY: the client and the list are alive.
+        unsafe { sys::rd_kafka_resume_partitions(producer.client().native_ptr(), self.0.ptr()) };
+    }
 }
 
 /// A producer's handle of a topic. `C::DeliveryOpaque` must be `()`, because records carry none.

@@ -1,4 +1,5 @@
-//! The writer of a Kafka table. It encodes rows on the slot's thread, and [`sender`] writes them.
+//! The writer of a Kafka table. The slot encodes the rows of a pass, and gives them to librdkafka itself. A thread exists only
+//! while the [`sender`] has work that blocks, and a full queue before that thread is backpressure.
 //!
 //! [`transactions`] explains how exactly-once writes work.
 
@@ -15,17 +16,18 @@ mod sender;
 mod transactions;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use crossbeam_channel::{Receiver, bounded};
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use weir_common::settings::CHECKPOINT_INTERVAL;
 use weir_connectors_api::{Established, OptionReader, SinkContext};
 use weir_connectors_support::changelog_key::ChangelogKey;
 use weir_connectors_support::io_thread::Worker;
 use weir_dataflow::row_problems::{ProblemKind, Reporter};
-use weir_dataflow::{Batch, Committer, Deferred, Error, Result, SinkWriter};
+use weir_dataflow::{Batch, Committer, Deferred, Error, Result, SinkWriter, SlotWaker};
 use weir_proto::v1;
 
 use self::committer::KafkaCommitter;
@@ -33,7 +35,7 @@ use self::ids::Ids;
 use self::leftovers::Cleaner;
 use self::oversized::Oversized;
 use self::producer::Shared;
-use self::sender::{Command, ROUND_BYTES, Sender};
+use self::sender::{Command, Offer, REST, ROUND_BYTES, Sender};
 use self::transactions::Transactions;
 use super::coordinator::Coordinators;
 use super::encode::{RecordEncoder, Records};
@@ -46,20 +48,30 @@ use round_size::RoundSize;
 const QUEUE: usize = 8;
 /// The size of an encoded batch that the memory limit assumes.
 const BATCH_BYTES: usize = 1 << 20;
+/// The most that the slot sends as one round. Queuing more takes so long that librdkafka would split it.
+const SMALL_RECORDS: usize = 256;
+const SMALL_BYTES: usize = 128 << 10;
+/// For so much longer than the linger, the slot waits for the previous round. Then it leaves that to the thread.
+const PATIENCE: Duration = Duration::from_millis(20);
 
 /// Writes the rows of one subtask.
 pub struct KafkaSink {
     encoder: RecordEncoder,
     rejected: Reporter,
-    /// Whether the thread reports records that are too large.
-    checks_sizes: bool,
     schemas: Schemas,
-    worker: Worker<Command>,
+    shared: Arc<Shared>,
+    /// A small round that is not sent yet, and when it got its first record.
+    held: Box<Records>,
+    held_since: Option<Instant>,
+    sender: Arc<Mutex<Sender>>,
+    worker: Option<Worker<Command>>,
+    /// The worker's capacity.
+    queue: usize,
+    waker: SlotWaker,
+    tended_at: Instant,
     /// Emptied records, whose memory is used again.
-    spares: Receiver<Records>,
+    spares: Receiver<Box<Records>>,
     committer: Option<Arc<KafkaCommitter>>,
-    /// Nobody waits for what the thread does any more.
-    stop: Arc<AtomicBool>,
 }
 
 /// Opens a writer.
@@ -79,11 +91,10 @@ pub fn open(
         // The changes of a key keep their order only in one partition, whichever subtask writes them.
         (options.partitioning, options.ignores_keys) = (Partitioning::Default, false);
     }
-    let stop = Arc::new(AtomicBool::new(false));
     let established = Established::new(&context.info);
     let shared = Arc::new(Shared {
         options,
-        stop: Arc::clone(&stop),
+        stop: Arc::default(),
     });
     let committer = match shared.options.guarantee {
         Guarantee::ExactlyOnce => Some(Arc::new(committer(&shared, &context, &established)?)),
@@ -93,9 +104,10 @@ pub fn open(
     let queue = (half_bytes / BATCH_BYTES).clamp(2, QUEUE);
     let (spare, spares) = bounded(queue);
     let oversized = Oversized::new(&shared.options, &context.info);
-    let checks_sizes = oversized.is_some();
+    encoder.keeps_rows = oversized.is_some();
     let sender = Sender {
-        shared,
+        shared: Arc::clone(&shared),
+        topic: shared.options.topics.single().map(Into::into),
         transactions: committer.as_ref().map(|it| Arc::clone(&it.transactions)),
         schemas: format.schemas(&runtime),
         subtask: context.info.subtask,
@@ -107,20 +119,26 @@ pub fn open(
         targets: Vec::new(),
         round: None,
         sent_at: None,
+        is_unconfirmed: false,
         round_size: RoundSize::new(half_bytes.clamp(BATCH_BYTES, ROUND_BYTES)),
     };
-    let mut worker = Worker::spawn("kafka-send", queue, context.waker, sender)?;
-    worker.submit(Command::Begin)?;
-    Ok(Box::new(KafkaSink {
+    let mut sink = KafkaSink {
         encoder,
         rejected: Reporter::new(&context.info, ProblemKind::Rejected, None),
-        checks_sizes,
         schemas: format.schemas(&runtime),
-        worker,
+        shared,
+        held: Box::default(),
+        held_since: None,
+        sender: Arc::new(Mutex::new(sender)),
+        worker: None,
+        queue,
+        waker: context.waker,
+        tended_at: Instant::now(),
         spares,
         committer,
-        stop,
-    }))
+    };
+    sink.worker()?.submit(Command::Begin)?;
+    Ok(Box::new(sink))
 }
 
 fn committer(
@@ -168,35 +186,120 @@ fn check_interval(options: &SinkOptions, context: &SinkContext) -> Result<()> {
     }
 }
 
+impl KafkaSink {
+    fn worker(&mut self) -> Result<&mut Worker<Command>> {
+        let (sender, waker) = (Arc::clone(&self.sender), self.waker.clone());
+        let worker = match self.worker.take() {
+            Some(worker) => worker,
+            None => Worker::spawn("kafka-wait", self.queue, waker, sender)?,
+        };
+        Ok(self.worker.insert(worker))
+    }
+
+    fn is_worker_done(&self) -> Result<bool> {
+        self.worker.as_ref().map_or(Ok(true), Worker::is_done)
+    }
+
+    /// `None` while the thread has work, which must come first.
+    fn free_sender(&self) -> Result<Option<MutexGuard<'_, Sender>>> {
+        let sender = self.is_worker_done()?.then(|| self.sender.try_lock());
+        Ok(sender.flatten().filter(|sender| sender.round.is_none()))
+    }
+
+    /// Leaves the held records to the thread.
+    fn hand_over(&mut self) -> Result<()> {
+        if self.held_since.take().is_none() {
+            return Ok(());
+        }
+        let spare = self.spares.try_recv().unwrap_or_default();
+        let records = std::mem::replace(&mut self.held, spare);
+        let rows = records.len();
+        self.worker()?.write(Command::Write(records), rows)
+    }
+
+    /// Has the producers' events served, or else ends a thread without work.
+    fn tend(&mut self) -> Result<()> {
+        self.tended_at = Instant::now();
+        let has_events = self.free_sender()?.map(|sender| sender.has_events());
+        if has_events == Some(true) {
+            return self.worker()?.submit(Command::Poll);
+        }
+        if let (Some(false), Some(worker)) = (has_events, &mut self.worker) {
+            worker.close();
+            // Its last flush may have failed just now.
+            worker.is_done()?;
+            self.worker = None;
+        }
+        Ok(())
+    }
+}
+
 impl SinkWriter for KafkaSink {
     fn ready(&mut self) -> Result<bool> {
-        Ok(self.worker.ready()? && self.schemas.are_registered())
+        // A subtask that never runs out of input does not release its rows.
+        let linger = self.shared.options.send.linger;
+        if self.tended_at.elapsed() >= REST
+            || self
+                .held_since
+                .is_some_and(|since| since.elapsed() >= linger)
+        {
+            self.release()?;
+        }
+        let has_room = self.worker.as_mut().map_or(Ok(true), Worker::ready)?;
+        Ok(has_room && self.schemas.are_registered())
     }
 
     fn settle(&mut self) -> Result<bool> {
-        Ok(!self.checks_sizes || self.worker.is_done()?)
+        if !self.encoder.keeps_rows {
+            return Ok(true);
+        }
+        self.hand_over()?;
+        self.is_worker_done()
     }
 
     fn write(&mut self, batch: &Batch) -> Result<()> {
-        let encoded = self
-            .rejected
-            .bisect(batch, "a row cannot be encoded", |rows| {
-                let mut records = self.spares.try_recv().unwrap_or_default();
-                self.encoder.encode(rows, &mut records)?;
-                let command = Command::Write {
-                    records: Box::new(records),
-                    rows: self.checks_sizes.then(|| rows.clone()),
-                };
-                Ok((command, rows.num_rows()))
-            })?;
-        encoded
-            .into_iter()
-            .try_for_each(|(command, rows)| self.worker.write(command, rows))
+        let encode = |rows: &Batch| self.encoder.encode(rows, &mut self.held);
+        self.rejected
+            .bisect(batch, "a row cannot be encoded", encode)?;
+        if self.held.len() > 0 {
+            self.held_since.get_or_insert_with(Instant::now);
+        }
+        let is_small = self.held.len() <= SMALL_RECORDS && self.held.bytes() <= SMALL_BYTES;
+        if is_small && self.shared.is_eager() {
+            return Ok(());
+        }
+        self.hand_over()
+    }
+
+    fn release(&mut self) -> Result<Option<Duration>> {
+        if let Some(since) = self.held_since {
+            let offer = match self.free_sender()? {
+                Some(mut sender) => sender.offer(&self.held)?,
+                None => Offer::RetryIn(PATIENCE / 4),
+            };
+            match offer {
+                Offer::Sent => {
+                    self.held.clear();
+                    self.held_since = None;
+                }
+                Offer::RetryIn(pause)
+                    if since.elapsed() < self.shared.options.send.linger + PATIENCE =>
+                {
+                    return Ok(Some(pause));
+                }
+                Offer::RetryIn(_) | Offer::Blocks => self.hand_over()?,
+            }
+        } else if self.tended_at.elapsed() >= REST {
+            self.tend()?;
+        }
+        Ok(None)
     }
 
     fn prepare(&mut self, _: u64) -> Result<Deferred<Vec<Bytes>>> {
-        let written = self.worker.request("kafka", Command::Barrier)?;
-        self.worker.wake();
+        self.hand_over()?;
+        let worker = self.worker()?;
+        let written = worker.request("kafka", Command::Barrier)?;
+        worker.wake();
         Ok(written)
     }
 
@@ -206,7 +309,14 @@ impl SinkWriter for KafkaSink {
     }
 
     fn close(&mut self) {
-        self.stop.store(true, Ordering::Release);
-        self.worker.close();
+        self.shared.stop.store(true, Ordering::Release);
+        self.worker = None;
+        self.sender.lock().close();
+    }
+}
+
+impl Drop for KafkaSink {
+    fn drop(&mut self) {
+        self.close();
     }
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use weir_dataflow::row_problems::{Occurrence, ProblemKind, Record, Reporter};
-use weir_dataflow::{Batch, OperatorInfo, Result};
+use weir_dataflow::{OperatorInfo, Result};
 
 use super::producer::Producer;
 use crate::encode::{Header, Records};
@@ -39,25 +39,25 @@ impl Oversized {
         })
     }
 
-    /// Reports the record at `index` if it is too large. `rows` has one row per record.
+    /// Reports the record at `index` if it is too large.
     pub fn rejects(
         &mut self,
         producer: &mut Producer,
         topic: &Arc<str>,
         records: &Records,
-        rows: &Batch,
         index: usize,
     ) -> Result<bool> {
         let (key, value) = records.record(index);
         let bytes = batch_bytes(key, value, records.headers(index));
-        let Some(limit) = self.limit(producer, topic)?.filter(|limit| bytes > *limit) else {
+        let exceeded = self.limit(producer, topic)?.filter(|limit| bytes > *limit);
+        let Some((limit, (rows, row))) = exceeded.zip(records.row(index)) else {
             return Ok(false);
         };
         self.rejected.report(None, 1, |_| Occurrence {
             reason: format!(
                 "a record needs {bytes} bytes, but the topic's 'max.message.bytes' is {limit}"
             ),
-            record: Record::Row(rows.data(), index),
+            record: Record::Row(rows, row),
             ..Default::default()
         });
         Ok(true)

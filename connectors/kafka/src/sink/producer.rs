@@ -6,22 +6,24 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use rdkafka::ClientConfig;
 use rdkafka::error::{KafkaError, KafkaResult, RDKafkaErrorCode as Code};
 use rdkafka::message::{DeliveryResult, Header, Message, OwnedHeaders};
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer as _, ProducerContext, PurgeConfig};
+use rdkafka::{ClientConfig, TopicPartitionList};
 use weir_connectors_api::retry::Retry;
 use weir_dataflow::{Error, Result};
 
 use crate::client::{ClientEvents, delegate_client_context, producer_config};
 use crate::encode::Records;
 use crate::external;
-use crate::ffi::produce::{Topic, flush};
+use crate::ffi::produce::{Paused, Topic, flush};
 use crate::options::SinkOptions;
 use crate::topics::Topics;
 
 /// How often a blocked call serves events and checks whether the sink was closed.
 const STEP: Duration = Duration::from_millis(100);
+/// The 'linger.ms' of an [eager](Shared::is_eager) producer: about the time to queue a small round, which then stays one batch.
+const EAGER_LINGER_MS: &str = "0.03";
 /// Covers the failover of a coordinator.
 const INIT_TIMEOUT: Duration = Duration::from_secs(60);
 /// An abort is a courtesy: the next attempt aborts the transaction too.
@@ -79,7 +81,15 @@ pub struct Shared {
     pub stop: Arc<AtomicBool>,
 }
 
-fn config(options: &SinkOptions, transactional_id: Option<&str>) -> Result<ClientConfig> {
+impl Shared {
+    /// Whether records are sent without a flush. A round may then be split, which only an idempotent producer keeps in order.
+    pub fn is_eager(&self) -> bool {
+        self.options.send.is_idempotent
+    }
+}
+
+fn config(shared: &Shared, transactional_id: Option<&str>) -> Result<ClientConfig> {
+    let options = &shared.options;
     let millis = |duration: Duration| duration.as_millis().to_string();
     let mut delivery_timeout = options.send.delivery_timeout;
     let mut config = producer_config(options)?;
@@ -99,11 +109,15 @@ fn config(options: &SinkOptions, transactional_id: Option<&str>) -> Result<Clien
             .set("socket.timeout.ms", millis(socket_timeout.min(timeout)));
     }
     // librdkafka spins while a partition has one batch in flight and another one ready. So the
-    // sink bounds batches and memory itself, and nothing is ready before it flushes.
-    let linger = (delivery_timeout / 2).min(Duration::from_secs(60));
+    // sink bounds batches and memory itself, and nothing is ready before a round is complete.
+    let linger = if shared.is_eager() {
+        EAGER_LINGER_MS.to_owned()
+    } else {
+        millis((delivery_timeout / 2).min(Duration::from_secs(60)))
+    };
     let batch_bytes = (options.send.batch_bytes + 1024).min(i32::MAX as usize);
     config
-        .set("linger.ms", millis(linger))
+        .set("linger.ms", linger)
         .set("batch.size", batch_bytes.to_string())
         .set("batch.num.messages", "1000000")
         .set("max.in.flight", "5")
@@ -115,6 +129,8 @@ fn config(options: &SinkOptions, transactional_id: Option<&str>) -> Result<Clien
 
 /// Dropping it discards unsent records and leaves its transaction open.
 pub struct Producer {
+    /// Until the next flush. Declared first, so that it is dropped before the client.
+    paused: Vec<Paused>,
     client: Arc<BaseProducer<Deliveries>>,
     events: ClientEvents,
     /// Each with the number of partitions that this producer knows.
@@ -135,7 +151,8 @@ impl Producer {
             rejected: Mutex::default(),
         };
         let mut producer = Self {
-            client: Arc::new(events.create(&config(options, id.as_deref())?, context)?),
+            paused: Vec::new(),
+            client: Arc::new(events.create(&config(shared, id.as_deref())?, context)?),
             events,
             topics: HashMap::new(),
             id,
@@ -160,7 +177,12 @@ impl Producer {
         self.id.as_deref().unwrap_or_default()
     }
 
-    /// Serves log messages, token requests and the reports of failed records.
+    /// Whether no record is outstanding and no event waits for [`Self::poll`].
+    pub fn is_idle(&self) -> bool {
+        self.client.in_flight_count() == 0
+    }
+
+    /// Serves log messages, token requests and the reports of failed records. Fetching a token blocks.
     pub fn poll(&self) {
         // The count includes waiting events, and each call serves one.
         for _ in 0..self.client.in_flight_count().clamp(1, 100) {
@@ -218,6 +240,18 @@ impl Producer {
             .ok()
     }
 
+    /// The number of partitions that [`Self::produce`] accepts without asking the brokers.
+    pub fn known_partitions(&self, topic: &str) -> usize {
+        self.topics.get(topic).map_or(0, |(_, count)| *count)
+    }
+
+    /// Keeps the records of these partitions queued until the next flush.
+    pub fn pause(&mut self, partitions: TopicPartitionList) {
+        if self.shared.is_eager() && partitions.count() > 0 {
+            self.paused.push(Paused::new(&self.client, partitions));
+        }
+    }
+
     /// Queues the records at `indexes` for a partition.
     pub fn produce(
         &mut self,
@@ -226,7 +260,7 @@ impl Producer {
         records: &Records,
         indexes: &[usize],
     ) -> Result<()> {
-        if self.topics.get(topic).is_none_or(|it| it.1 <= partition) {
+        if self.known_partitions(topic) <= partition {
             self.count_partitions(topic)?;
         }
         let partition = i32::try_from(partition).unwrap_or(i32::MAX);
@@ -260,7 +294,10 @@ impl Producer {
     }
 
     /// Sends the queued records and waits for the brokers. Returns what they rejected.
-    pub fn flush(&self) -> Result<Option<Rejected>> {
+    pub fn flush(&mut self) -> Result<Option<Rejected>> {
+        for paused in self.paused.drain(..) {
+            paused.resume(&self.client);
+        }
         // librdkafka fails each record after the delivery timeout, which ends the loop.
         loop {
             let is_done = flush(&self.client, STEP);

@@ -1,7 +1,8 @@
-//! The thread that writes a subtask's records.
+//! Writes a subtask's records.
 //!
-//! It works in rounds: it queues at most one batch per partition in the producer, then flushes and
-//! waits for the acknowledgements. Retries therefore cannot reorder records, and memory is bounded.
+//! It works in rounds of at most one batch per partition, and begins one only when the previous one is acknowledged. Retries
+//! therefore cannot reorder records, and memory is bounded. [`Sender::offer`] sends a small round without blocking. Everything
+//! that blocks is a [`Command`], including a large round: its partitions are paused until it is complete, and then flushed.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -9,10 +10,12 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use crossbeam_channel::Sender as Channel;
+use parking_lot::Mutex;
+use rdkafka::TopicPartitionList;
 use rdkafka::error::KafkaError;
 use weir_connectors_api::Established;
 use weir_connectors_support::io_thread::Work;
-use weir_dataflow::{Batch, Error, Result};
+use weir_dataflow::{Error, Result};
 
 use super::batch_limit::{self, RECORD_OVERHEAD};
 use super::oversized::Oversized;
@@ -29,20 +32,29 @@ use crate::record::Schemas;
 pub const ROUND_BYTES: usize = 32 << 20;
 /// How often new partitions are looked for, like the Java client's 'metadata.max.age.ms'.
 const METADATA_AGE: Duration = Duration::from_secs(300);
-/// How often idle producers are polled.
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// How often the producers are checked for events, and an unused thread is ended.
+pub const REST: Duration = Duration::from_secs(1);
+/// The shortest wait for the acknowledgement of a round.
+const RETRY: Duration = Duration::from_millis(1);
 
-/// What the slot's thread asks for.
+/// Work that blocks.
 pub enum Command {
     /// Connects and checks the topics.
     Begin,
-    Write {
-        records: Box<Records>,
-        /// Their rows, for [`Oversized`].
-        rows: Option<Batch>,
-    },
+    Write(Box<Records>),
+    /// Serves the events of the producers, such as failed records and requests for tokens.
+    Poll,
     /// Flushes, and replies with the committables.
     Barrier(Channel<Vec<Bytes>>),
+}
+
+/// The outcome of [`Sender::offer`].
+pub enum Offer {
+    Sent,
+    /// The previous round is too recent, or not acknowledged yet.
+    RetryIn(Duration),
+    /// The records need a [`Command::Write`].
+    Blocks,
 }
 
 pub struct Sender {
@@ -51,19 +63,23 @@ pub struct Sender {
     pub transactions: Option<Arc<Transactions>>,
     pub schemas: Schemas,
     pub subtask: u32,
+    /// The table's topic, if it has only one.
+    pub topic: Option<Arc<str>>,
     pub established: Established,
     /// Emptied records go back to the slot's thread.
-    pub spares: Channel<Records>,
+    pub spares: Channel<Box<Records>>,
     /// With transactions, it is set only while it has one that is not prepared.
     pub producer: Option<Producer>,
     /// Whether the producer has got a record since the last barrier.
     pub has_written: bool,
     pub oversized: Option<Oversized>,
     pub targets: Vec<Target>,
-    /// When the current round got its first record, and its size.
-    pub round: Option<(Instant, usize)>,
+    /// The bytes of the current round.
+    pub round: Option<usize>,
     /// When the previous round was sent.
     pub sent_at: Option<Instant>,
+    /// The previous round was offered, and nobody has waited for it.
+    pub is_unconfirmed: bool,
     pub round_size: RoundSize,
 }
 
@@ -82,31 +98,75 @@ struct PartitionBatch {
     bytes: usize,
     /// Records of the current command that the producer does not have yet.
     unqueued: Vec<usize>,
+    is_paused: bool,
 }
 
-impl Work<Command> for Sender {
+impl Work<Command> for Arc<Mutex<Sender>> {
     fn run(&mut self, command: Command) -> Result<()> {
-        let done = self.carry_out(command);
-        done.map_err(|error| self.established.classify("kafka", error))
+        self.lock().classified(|sender| sender.carry_out(command))
     }
 
     fn idle(&mut self) -> Result<()> {
-        let flushed = self.flush_if_due();
-        flushed.map_err(|error| self.established.classify("kafka", error))
+        self.lock().classified(|sender| match sender.round {
+            Some(_) if sender.linger().is_zero() => sender.flush(),
+            _ => Ok(()),
+        })
     }
 
-    /// Until the round has lingered long enough.
     fn patience(&self) -> Duration {
-        let Some((since, _)) = self.round else {
-            return POLL_INTERVAL;
-        };
-        let due = due(since, self.sent_at, self.shared.options.send.linger);
-        due.saturating_duration_since(Instant::now())
-            .min(POLL_INTERVAL)
+        let sender = self.lock();
+        sender.round.map_or(REST, |_| sender.linger().min(REST))
     }
 }
 
 impl Sender {
+    fn classified<T>(&mut self, work: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+        work(self).map_err(|error| self.established.classify("kafka", error))
+    }
+
+    /// The time until the next round is due. A stream has already waited at its source, so the linger only spaces its rounds out.
+    fn linger(&self) -> Duration {
+        let spacing = self.shared.options.send.linger * 4 / 5;
+        spacing.saturating_sub(self.sent_at.map_or(spacing, |sent_at| sent_at.elapsed()))
+    }
+
+    /// Whether a [`Command::Poll`] has something to do.
+    pub fn has_events(&self) -> bool {
+        let is_pool_idle = |it: &Arc<Transactions>| it.pool.lock().iter().all(Producer::is_idle);
+        !(self.producer.iter().all(Producer::is_idle) && self.transactions.iter().all(is_pool_idle))
+    }
+
+    /// Sends the records as a round of their own, if that needs no wait. The producer must be [eager](Shared::is_eager).
+    pub fn offer(&mut self, records: &Records) -> Result<Offer> {
+        debug_assert!(self.round.is_none());
+        let bytes: usize = (0..records.len()).map(|index| size(records, index)).sum();
+        let is_prepared = |producer: &&Producer| {
+            let fits = |target: &Target| {
+                bytes <= target.batch_bytes.min(self.round_size.bytes())
+                    && target.counted.elapsed() < METADATA_AGE
+                    && producer.known_partitions(&target.topic) >= target.batches.len()
+            };
+            let is_known = |topic: &Arc<str>| self.targets.iter().any(|it| it.topic == *topic);
+            let mut topics = (0..records.len()).filter_map(|index| records.topic(index));
+            !self.targets.is_empty() && self.targets.iter().all(fits) && topics.all(is_known)
+        };
+        let Some(producer) = self.producer.as_ref().filter(is_prepared) else {
+            return Ok(Offer::Blocks);
+        };
+        let linger = self.linger();
+        if !linger.is_zero() || !producer.is_idle() {
+            let waited = self.sent_at.map(|at| at.elapsed()).unwrap_or_default();
+            return Ok(Offer::RetryIn(linger.max(waited / 2).clamp(RETRY, REST)));
+        }
+        // A failed record would have left an event.
+        if std::mem::replace(&mut self.is_unconfirmed, true) {
+            self.established.confirm();
+        }
+        self.classified(|sender| sender.assign(records).and_then(|()| sender.queue(records)))?;
+        self.end_round();
+        Ok(Offer::Sent)
+    }
+
     fn carry_out(&mut self, command: Command) -> Result<()> {
         // A job that ends flushes first, so waiting commands are of a failed or cancelled attempt.
         if self.shared.stop.load(Ordering::Acquire) {
@@ -123,11 +183,16 @@ impl Sender {
                 }
                 self.schemas.register()?;
             }
-            Command::Write { mut records, rows } => {
-                self.write(&records, rows.as_ref())?;
+            Command::Poll => self.flush()?,
+            Command::Write(mut records) => {
+                if self.is_unconfirmed {
+                    self.flush()?;
+                }
+                self.assign(&records)?;
+                self.pause_and_queue(&records)?;
                 records.clear();
                 // If there is no room, there are enough spares.
-                let _ = self.spares.try_send(*records);
+                let _ = self.spares.try_send(records);
             }
             Command::Barrier(reply) => {
                 self.flush()?;
@@ -149,13 +214,14 @@ impl Sender {
         Ok(())
     }
 
-    fn write(&mut self, records: &Records, rows: Option<&Batch>) -> Result<()> {
+    /// Assigns the records to partitions, and flushes the round whenever it is full.
+    fn assign(&mut self, records: &Records) -> Result<()> {
         // A transaction without records is not open at the brokers, and could not be prepared.
         if let (None, Some(transactions), 1..) = (&self.producer, &self.transactions, records.len())
         {
             self.producer = Some(transactions.begin()?);
         }
-        let own: Option<Arc<str>> = self.shared.options.topics.single().map(Into::into);
+        let own = self.topic.clone();
         let mut last: Option<(&Arc<str>, usize)> = None;
         for index in 0..records.len() {
             let Some(topic) = records.topic(index).or(own.as_ref()) else {
@@ -165,17 +231,11 @@ impl Sender {
                 Some((same, place)) if Arc::ptr_eq(same, topic) => place,
                 _ => last.insert((topic, self.place_of(topic)?)).1,
             };
-            let (key, value) = records.record(index);
-            let length = |part: Option<&[u8]>| part.map_or(0, <[u8]>::len);
-            let headers = records.headers(index).iter();
-            let headers = headers.map(|(name, value)| name.len() + length(value.as_deref()) + 10);
-            let bytes = length(key) + length(value) + headers.sum::<usize>() + RECORD_OVERHEAD;
-
+            let (key, bytes) = (records.record(index).0, size(records, index));
             let target = &mut self.targets[place];
             if bytes > target.batch_bytes
-                && let (Some(oversized), Some(producer), Some(rows)) =
-                    (&mut self.oversized, &mut self.producer, rows)
-                && oversized.rejects(producer, topic, records, rows, index)?
+                && let (Some(oversized), Some(producer)) = (&mut self.oversized, &mut self.producer)
+                && oversized.rejects(producer, topic, records, index)?
             {
                 continue;
             }
@@ -187,23 +247,21 @@ impl Sender {
             };
             let batched = target.batches[partition].bytes;
             let is_full = batched > 0 && batched + bytes > target.batch_bytes;
-            if is_full
-                || self
-                    .round
-                    .is_some_and(|(_, total)| total + bytes > self.round_size.bytes())
+            if let Some(sent_bytes) = self
+                .round
+                .filter(|total| is_full || total + bytes > self.round_size.bytes())
             {
-                let (sent_bytes, started) =
-                    (self.round.map_or(0, |(_, total)| total), Instant::now());
-                self.queue(records)?;
+                let started = Instant::now();
+                self.pause_and_queue(records)?;
                 self.flush()?;
                 self.round_size.record_full(sent_bytes, started.elapsed());
             }
             let batch = &mut self.targets[place].batches[partition];
             batch.bytes += bytes;
             batch.unqueued.push(index);
-            self.round.get_or_insert_with(|| (Instant::now(), 0)).1 += bytes;
+            *self.round.get_or_insert(0) += bytes;
         }
-        self.queue(records)
+        Ok(())
     }
 
     fn place_of(&mut self, topic: &Arc<str>) -> Result<usize> {
@@ -235,6 +293,21 @@ impl Sender {
         Ok(self.targets.len() - 1)
     }
 
+    fn pause_and_queue(&mut self, records: &Records) -> Result<()> {
+        let mut partitions = TopicPartitionList::new();
+        for target in &mut self.targets {
+            for (partition, batch) in (0..).zip(&mut target.batches) {
+                if batch.bytes > 0 && !std::mem::replace(&mut batch.is_paused, true) {
+                    partitions.add_partition(&target.topic, partition);
+                }
+            }
+        }
+        if let Some(producer) = &mut self.producer {
+            producer.pause(partitions);
+        }
+        self.queue(records)
+    }
+
     /// Hands the records that were assigned to partitions to the producer.
     fn queue(&mut self, records: &Records) -> Result<()> {
         for target in &mut self.targets {
@@ -259,20 +332,25 @@ impl Sender {
         }
     }
 
-    fn flush_if_due(&mut self) -> Result<()> {
-        self.poll_idle_producers();
-        match self.patience() {
-            Duration::ZERO => self.flush(),
-            _ => Ok(()),
+    fn end_round(&mut self) {
+        if self.round.take().is_some() {
+            self.sent_at = Some(Instant::now());
+        }
+        for target in &mut self.targets {
+            target.partitioner.turn();
+            for batch in &mut target.batches {
+                (batch.bytes, batch.is_paused) = (0, false);
+            }
         }
     }
 
-    /// Ends the round: returns when the brokers have all of its records.
+    /// Ends the round, and returns when the brokers have all records.
     fn flush(&mut self) -> Result<()> {
-        let (Some(_), Some(producer)) = (self.round.take(), &mut self.producer) else {
+        let has_records = std::mem::take(&mut self.is_unconfirmed) || self.round.is_some();
+        self.end_round();
+        let Some(producer) = self.producer.as_mut().filter(|_| has_records) else {
             return Ok(());
         };
-        self.sent_at = Some(Instant::now());
         if let Some(rejected) = producer.flush()? {
             let target = self.targets.iter().find(|it| *it.topic == rejected.topic);
             let brokers = &self.shared.options.client.brokers;
@@ -283,8 +361,6 @@ impl Sender {
         }
         self.established.confirm();
         for target in &mut self.targets {
-            target.partitioner.turn();
-            target.batches.iter_mut().for_each(|batch| batch.bytes = 0);
             // Nothing is in flight now, so records of a key that moves stay in order of time.
             if target.counted.elapsed() >= METADATA_AGE {
                 target.counted = Instant::now();
@@ -299,44 +375,27 @@ impl Sender {
         }
         Ok(())
     }
-}
 
-/// When to send a round that has started at `since`. After a pause, it lingers for the rest of a burst.
-/// A steady stream has already waited at its source, so the linger only spaces its rounds out.
-fn due(since: Instant, sent_at: Option<Instant>, linger: Duration) -> Instant {
-    match sent_at.filter(|sent_at| since.duration_since(*sent_at) < 3 * linger) {
-        Some(sent_at) => sent_at + linger * 4 / 5,
-        None => since + linger,
-    }
-}
-
-fn no_producer() -> Error {
-    Error::Internal("the Kafka sink has no producer".to_owned())
-}
-
-/// An open transaction would block `read_committed` consumers until it times out.
-impl Drop for Sender {
-    fn drop(&mut self) {
+    /// Closes the connections. An open transaction would block `read_committed` consumers until it times out.
+    pub fn close(&mut self) {
+        let producer = self.producer.take();
         if let Some(transactions) = &self.transactions {
-            self.producer.take().into_iter().for_each(Producer::abort);
+            producer.into_iter().for_each(Producer::abort);
             // Prepared transactions stay open.
             *transactions.pool.lock() = Pool::default();
         }
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+/// The most that a record needs in a batch.
+fn size(records: &Records, index: usize) -> usize {
+    let (key, value) = records.record(index);
+    let length = |part: Option<&[u8]>| part.map_or(0, <[u8]>::len);
+    let headers = records.headers(index).iter();
+    let headers = headers.map(|(name, value)| name.len() + length(value.as_deref()) + 10);
+    length(key) + length(value) + headers.sum::<usize>() + RECORD_OVERHEAD
+}
 
-    #[test]
-    fn only_a_round_after_a_pause_lingers_fully() {
-        let start = Instant::now();
-        let at = |millis| start + Duration::from_millis(millis);
-        let linger = Duration::from_millis(5);
-        assert_eq!(due(at(90), None, linger), at(95));
-        assert_eq!(due(at(90), Some(at(0)), linger), at(95));
-        assert_eq!(due(at(90), Some(at(89)), linger), at(93));
-        assert!(due(at(90), Some(at(85)), linger) < at(90));
-    }
+fn no_producer() -> Error {
+    Error::Internal("the Kafka sink has no producer".to_owned())
 }
