@@ -111,7 +111,8 @@ impl Bench {
             out: &mut out,
             now_ms: 0,
         };
-        let more = self.operator.write_frozen(&mut context)?;
+        let stateful = self.operator.stateful();
+        let more = stateful.map_or(Ok(false), |stateful| stateful.write_frozen(&mut context))?;
         if !more {
             self.state.seal()?;
         }

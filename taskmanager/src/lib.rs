@@ -12,10 +12,10 @@ pub use control::child::{Parent, WorkerError};
 pub use control::fence;
 pub use control::server::{StartError, TaskManager, TaskManagerHandle};
 pub use memory::governor::{Allocator, limit_resident_memory};
-pub use runtime::deploy::open::Connectors;
-pub use runtime::hosted::{HostedOptions, Stuck};
-pub use runtime::kept_meters::KeptMeters;
-pub use runtime::options::{Hosting, Inference, TaskManagerOptions};
+pub use runtime::meter::kept::KeptMeters;
+pub use runtime::resources::connectors::Connectors;
+pub use runtime::resources::hosted_options::{HostedOptions, Stuck};
+pub use runtime::resources::options::{Hosting, Inference, TaskManagerOptions};
 pub use runtime::worker::{
     Assignment, InspectAssignment, JobAssignment, PlanAssignment, TestAssignment, WorkerSpec,
 };

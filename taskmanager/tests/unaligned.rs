@@ -174,7 +174,7 @@ async fn rows_in_flight_again_at_the_next_checkpoint_are_in_it_again() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_aborted_unaligned_checkpoint_leaves_its_rows_in_line() {
     let cluster = full_of_rows().await;
-    // Only one of the sources begins it: the cuts are made and wait for the other's barrier.
+    // Only one of the sources begins it: the snapshots are taken and wait for the other's barrier.
     cluster.workers[0]
         .trigger_unaligned(fence(1, 1), 1, None, false, Some(0))
         .await

@@ -135,6 +135,13 @@ fn documented_order() -> Vec<String> {
     order
 }
 
+/// The modules in a README's table, in their documented order.
+fn documented_modules(readme: &str, heading: &str) -> Vec<String> {
+    let cells = first_cells(readme, heading);
+    let names = cells.iter().flat_map(|cell| code_spans(cell));
+    names.map(str::to_owned).collect()
+}
+
 /// What breaks the rule that each part is listed, and depends only on parts before it.
 fn violations(order: &[String], dependencies: &BTreeMap<&str, Vec<&str>>) -> Vec<String> {
     let position = |name: &str| order.iter().position(|listed| listed == name);
@@ -238,16 +245,31 @@ fn a_module_depends_only_on_modules_above_it() {
             (module.as_str(), Vec::from_iter(used))
         });
         let readme = format!("{directory}/README.md");
-        let cells = first_cells(&readme, "Module");
-        let order = Vec::from_iter(
-            cells
-                .iter()
-                .flat_map(|cell| code_spans(cell))
-                .map(str::to_owned),
-        );
+        let order = documented_modules(&readme, "Module");
         let violations = violations(&order, &dependencies.collect());
         assert!(violations.is_empty(), "see {readme}: {violations:#?}");
     }
+}
+
+#[test]
+fn a_layer_of_the_runtime_depends_only_on_layers_above_it() {
+    let source = repository().join("taskmanager/src");
+    let read = |file| std::fs::read_to_string(source.join(file)).unwrap();
+    let layers = declared_modules(&read("runtime/mod.rs"));
+    // Treats `runtime` as the root of a crate.
+    let exports = read("lib.rs").replace("use runtime::", "use ");
+    let dependencies = layers.iter().map(|layer| {
+        let code = module_code(&source.join("runtime").join(layer), 1);
+        let code = code.replace("crate::runtime::", "crate::");
+        let used = used_modules(&code, &exports, &layers);
+        (layer.as_str(), Vec::from_iter(used))
+    });
+    let order = documented_modules("taskmanager/README.md", "Module of `runtime`");
+    let violations = violations(&order, &dependencies.collect());
+    assert!(
+        violations.is_empty(),
+        "see taskmanager/README.md: {violations:#?}"
+    );
 }
 
 #[test]

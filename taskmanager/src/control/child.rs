@@ -23,8 +23,8 @@ use crate::control::server::{self, StartError};
 use crate::memory;
 use crate::network::leader::{Client, Connection};
 use crate::network::loopback::{self, Gate};
-use crate::runtime::options::{Hosting, TaskManagerOptions};
 use crate::runtime::resources::Identity;
+use crate::runtime::resources::options::{Hosting, TaskManagerOptions};
 use crate::runtime::worker::protocol::{JobAssignment, Report, WorkerSpec};
 use crate::runtime::worker::{flink_metrics, stuck};
 

@@ -9,7 +9,7 @@ use super::drain::Drain;
 use super::fence::Fences;
 use super::inspection::Inspections;
 use crate::runtime::jobs::Jobs;
-use crate::runtime::options::TaskManagerOptions;
+use crate::runtime::resources::options::TaskManagerOptions;
 use crate::runtime::resources::{Identity, Resources};
 
 pub struct Node {

@@ -23,8 +23,8 @@ use super::node::Node;
 use super::service::Service;
 use super::{eviction, presence, register};
 use crate::memory::{budget, governor, guard};
-use crate::runtime::kept_meters::KeptMeters;
-use crate::runtime::options::{Hosting, Inference, TaskManagerOptions};
+use crate::runtime::meter::kept::KeptMeters;
+use crate::runtime::resources::options::{Hosting, Inference, TaskManagerOptions};
 use crate::runtime::resources::{Identity, REMOVED};
 use crate::runtime::worker;
 
@@ -422,7 +422,7 @@ impl TaskManagerHandle {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::runtime::copies::COPIES;
+    use crate::runtime::state::copies::COPIES;
 
     #[test]
     fn the_advertised_address_has_a_port() {

@@ -20,11 +20,11 @@ use super::fence::Refusal;
 use super::inspection;
 use super::node::Node;
 use crate::network::exchange::receive::StreamKey;
-use crate::runtime::ending::Ending;
-use crate::runtime::execution::{CommandError, Credits};
-use crate::runtime::handover::predecessor::LocalPredecessors;
-use crate::runtime::registry::Registry;
-use crate::runtime::subtask::AttemptKey;
+use crate::runtime::events::AttemptKey;
+use crate::runtime::events::Ending;
+use crate::runtime::executions::predecessors::LocalPredecessors;
+use crate::runtime::executions::registry::Registry;
+use crate::runtime::executions::{CommandError, Credits};
 use crate::runtime::worker::splice::read_header;
 
 type Answer<T> = Result<Response<T>, Status>;

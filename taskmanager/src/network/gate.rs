@@ -2,8 +2,8 @@
 //! ahead of their rows, the end of the data. Pure: no clock, and no queue but the elements that a barrier has overtaken.
 //!
 //! Invariants of an aligned barrier: nothing of a channel is taken behind it until it has come on all channels (or its checkpoint is given
-//! up). Of one that overtakes (Chandy and Lamport's markers): the cut is made when the first one comes; every batch that is in front of one
-//! and was not processed before the cut is recorded, exactly once; all batches are processed in the order of their channel. An aligned
+//! up). Of one that overtakes (Chandy and Lamport's markers): the snapshot is taken when the first one comes; every batch that is in front of one
+//! and was not processed before the snapshot is recorded, exactly once; all batches are processed in the order of their channel. An aligned
 //! barrier may become one that overtakes while it waits for the other channels.
 //! Always: the watermark never goes back; a channel that has ended still delivers barriers.
 
@@ -41,7 +41,7 @@ pub enum GateEvent {
     InFlight {
         /// Of which checkpoint.
         checkpoint: CheckpointId,
-        /// What the cut has overtaken.
+        /// The rows that the barrier has overtaken.
         in_flight: InFlight,
         /// From the first arrival of the barrier to the last.
         alignment_ms: u64,
@@ -58,7 +58,7 @@ pub enum GateEvent {
     EndOfData { complete: bool },
 }
 
-/// Batches that a cut has overtaken; they belong to its snapshot.
+/// Batches that a barrier has overtaken; they belong to its snapshot.
 #[derive(Debug, Default)]
 pub struct InFlight {
     /// What the attempt was started with and has not processed, each with its input.
@@ -104,7 +104,7 @@ struct Alignment {
     barrier: Barrier,
     arrived: usize,
     started_ms: i64,
-    /// The cut was made ahead of the last barrier: what it has overtaken, so far.
+    /// The rows overtaken so far, if the snapshot was taken before the last barrier arrived.
     in_flight: Option<InFlight>,
 }
 
@@ -268,14 +268,14 @@ impl Gate {
             .is_some_and(|a| a.in_flight.is_none() && a.barrier.overtakes(now_ms))
     }
 
-    /// Makes the cut of a barrier that [`Self::is_due`].
-    pub fn cut_if_due(&mut self, now_ms: i64, events: &mut Vec<GateEvent>) {
+    /// Requests the snapshot of a barrier that [`Self::is_due`].
+    pub fn snapshot_if_due(&mut self, now_ms: i64, events: &mut Vec<GateEvent>) {
         if self.is_due(now_ms) {
-            self.cut_ahead(now_ms, events);
+            self.snapshot_unaligned(now_ms, events);
         }
     }
 
-    /// A batch that leaves a queue in front of a barrier whose cut was made belongs to the snapshot.
+    /// A batch that leaves a queue in front of a barrier whose snapshot was taken belongs to that snapshot.
     fn record(&mut self, channel: usize, element: &Element) {
         let Element::Batch(batch) = element else {
             return;
@@ -403,12 +403,12 @@ impl Gate {
         if overtakes_from_ms.is_some() {
             alignment.barrier.overtakes_from_ms = overtakes_from_ms;
         }
-        self.cut_if_due(now_ms, events);
+        self.snapshot_if_due(now_ms, events);
         self.arrive(channel, now_ms, events);
     }
 
-    /// The cut ahead of the last barrier: what is held in front of one belongs to the snapshot.
-    fn cut_ahead(&mut self, now_ms: i64, events: &mut Vec<GateEvent>) {
+    /// Requests the snapshot before the last barrier has arrived. It includes the held batches that precede a barrier.
+    fn snapshot_unaligned(&mut self, now_ms: i64, events: &mut Vec<GateEvent>) {
         let Some(alignment) = &mut self.alignment else {
             return;
         };

@@ -30,7 +30,7 @@ fn held(gate: &mut Gate, channel: usize) -> Vec<String> {
 
 fn due(gate: &mut Gate, now_ms: i64) -> Vec<String> {
     let mut events = Vec::new();
-    gate.cut_if_due(now_ms, &mut events);
+    gate.snapshot_if_due(now_ms, &mut events);
     events.iter().map(short).collect()
 }
 
@@ -201,7 +201,7 @@ proptest! {
         let mut gate = Gate::new(inputs, Vec::new());
         // Behind what is drawn, everything has its turn until all is done.
         let rest = (0..3000usize).map(|turn| (turn / 3, (turn % 3) as u8));
-        let (mut now_ms, mut cuts) = (0, Vec::<Vec<usize>>::new());
+        let (mut now_ms, mut snapshots) = (0, Vec::<Vec<usize>>::new());
         let mut complete = 0usize;
         for (pick, action) in picks.into_iter().chain(rest) {
             let channel = pick % queues.len();
@@ -225,7 +225,7 @@ proptest! {
                             gate.overtake(channel, element, now_ms, &mut events);
                         }
                     }
-                    gate.cut_if_due(now_ms, &mut events);
+                    gate.snapshot_if_due(now_ms, &mut events);
                 }
             }
             for event in events {
@@ -236,22 +236,22 @@ proptest! {
                         seen.processed.push(value_of(&batch));
                     }
                     GateEvent::Barrier { barrier, overtakes, .. } => {
-                        prop_assert_eq!(barrier.checkpoint.0, cuts.len() as u64 + 1);
+                        prop_assert_eq!(barrier.checkpoint.0, snapshots.len() as u64 + 1);
                         let processed: Vec<usize> = all.iter().map(|s| s.processed.len()).collect();
                         if !overtakes {
                             let in_front: Vec<usize> = all.iter().map(|s| s.in_front[complete]).collect();
                             prop_assert_eq!(&processed, &in_front);
                             complete += 1;
                         }
-                        cuts.push(processed);
+                        snapshots.push(processed);
                     }
                     GateEvent::InFlight { checkpoint, in_flight, .. } => {
-                        prop_assert_eq!(checkpoint.0, cuts.len() as u64);
-                        let cut = &cuts[cuts.len() - 1];
+                        prop_assert_eq!(checkpoint.0, snapshots.len() as u64);
+                        let snapshot = &snapshots[snapshots.len() - 1];
                         for (index, recorded) in in_flight.channels.iter().enumerate() {
                             let values: Vec<i64> = recorded.iter().map(value_of).collect();
                             let expected: Vec<i64> =
-                                (cut[index] as i64..all[index].in_front[complete] as i64).collect();
+                                (snapshot[index] as i64..all[index].in_front[complete] as i64).collect();
                             prop_assert_eq!(values, expected);
                         }
                         complete += 1;

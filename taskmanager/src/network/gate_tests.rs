@@ -228,7 +228,7 @@ proptest! {
     /// Random scripts in a random interleaving, with three checkpoints: before a barrier goes on, exactly the rows in front of it on each
     /// channel were seen; the watermark only grows and is never above an active channel's.
     #[test]
-    fn cuts_are_consistent_and_watermarks_monotone(
+    fn snapshots_are_consistent_and_watermarks_monotone(
         scripts in prop::collection::vec((script(), script(), script(), script()), 1..5),
         picks in prop::collection::vec(any::<prop::sample::Index>(), 1..400),
     ) {
@@ -261,7 +261,7 @@ proptest! {
         }
         let mut gate = gate(channels.len());
         let mut picks = picks.iter().cycle();
-        let (mut cut, mut seen, mut watermark, mut ended) = (0, 0, i64::MIN, false);
+        let (mut snapshot, mut seen, mut watermark, mut ended) = (0, 0, i64::MIN, false);
         loop {
             let open: Vec<_> = (0..channels.len())
                 .filter(|c| !gate.is_blocked(*c) && !channels[*c].is_empty())
@@ -277,13 +277,13 @@ proptest! {
                 match event {
                     GateEvent::Batch { batch, .. } => {
                         // A row of the part behind barrier n comes only after barrier n went on, and none in front of it after.
-                        prop_assert_eq!(value_of(&batch) % 10, cut as i64);
+                        prop_assert_eq!(value_of(&batch) % 10, snapshot as i64);
                         seen += 1;
                     }
                     GateEvent::Barrier { barrier, .. } => {
-                        prop_assert_eq!(barrier.checkpoint.0, cut as u64 + 1);
-                        prop_assert_eq!(seen, expected_rows[..=cut].iter().sum::<usize>());
-                        cut += 1;
+                        prop_assert_eq!(barrier.checkpoint.0, snapshot as u64 + 1);
+                        prop_assert_eq!(seen, expected_rows[..=snapshot].iter().sum::<usize>());
+                        snapshot += 1;
                     }
                     GateEvent::Watermark(next) => {
                         prop_assert!(next > watermark);
@@ -301,7 +301,7 @@ proptest! {
             }
         }
         prop_assert!(channels.iter().all(VecDeque::is_empty), "a channel stays blocked");
-        prop_assert_eq!((cut, ended, watermark), (3, true, i64::MAX));
+        prop_assert_eq!((snapshot, ended, watermark), (3, true, i64::MAX));
     }
 }
 

@@ -87,7 +87,7 @@ impl ChannelInput {
                 self.gate.overtake(channel, element, now_ms, events);
             }
         }
-        self.gate.cut_if_due(now_ms, events);
+        self.gate.snapshot_if_due(now_ms, events);
     }
 
     /// Takes the next element of a channel that may be read, the channels in turn. False: there is none.

@@ -1,26 +1,15 @@
-//! Runs subtasks: on slots, in this process's JVM, or in a worker process.
+//! Runs subtasks on slots, in this process's JVM, or in a worker process. The README gives the order of these modules.
 
-mod alignment;
-mod backend;
 mod chain;
-mod checkpoint;
-pub mod copies;
-pub mod deploy;
-pub mod ending;
-pub mod execution;
-pub mod handover;
-pub mod hosted;
-mod in_flight;
-mod in_process;
+mod deployment;
+pub mod events;
+pub mod executions;
+mod hosted;
 pub mod jobs;
-pub mod kept_meters;
-mod meter;
-mod on_slots;
-pub mod options;
+pub mod meter;
 mod region;
-pub mod registry;
-mod reports;
 pub mod resources;
 mod slot;
-pub mod subtask;
+pub mod state;
+mod subtask;
 pub mod worker;

@@ -1,4 +1,4 @@
-//! A slot: one thread that steps its subtasks in turn and sleeps when none has anything to do.
+//! A slot is one thread that steps its subtasks in turn, and sleeps when none has work.
 
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
@@ -8,83 +8,67 @@ use crossbeam_utils::sync::Parker;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use weir_common::ids::{CheckpointId, SubtaskId};
-pub use weir_dataflow::guard::guarded;
+use weir_dataflow::guard::guarded;
 use weir_dataflow::{Barrier, Deferred, Error, Result, SlotWaker};
 
 use crate::memory::governor::release_thread_memory;
-use crate::runtime::chain::OperatorCut;
-use crate::runtime::ending::Ending;
-use crate::runtime::subtask::{Progress, RegionKey, Subtask};
+use crate::runtime::events::{Ending, OperatorSnapshot, RegionKey};
+use crate::runtime::subtask::{Progress, Subtask};
 
-/// Longest sleep without subtasks; commands wake the thread.
+/// The longest sleep of a slot without subtasks. Commands wake it earlier.
 const PARK_EMPTY: Duration = Duration::from_secs(1);
 /// A slot releases the free memory of its thread after this much work or backpressure, and otherwise at the longer interval.
 /// Allocations are slow after a release.
 const RELEASE: Duration = Duration::from_millis(20);
 const RELEASE_IDLE: Duration = Duration::from_millis(500);
-/// Commands that wait for the thread.
+/// The capacity of the command queue.
 const COMMANDS: usize = 256;
-/// How long a command waits for room among them.
+/// How long a command waits for room in that queue.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// What a slot's thread is told.
+/// A command for a slot's thread.
 pub enum SlotCommand {
     /// Runs this subtask from now on.
     Add(Box<Subtask>),
-    /// A checkpoint begins at a source. Answers whether the subtask is here.
+    /// Starts a checkpoint at a source. The reply says whether that subtask is running.
     Trigger {
-        /// Of which region.
         region: RegionKey,
-        /// Which source.
         subtask: SubtaskId,
-        /// What it emits.
         barrier: Barrier,
         reply: oneshot::Sender<bool>,
     },
-    /// A checkpoint is complete: answers with the commits of each subtask of the region.
+    /// A checkpoint has completed. The reply has the commits of the region's subtasks.
     Completed {
-        /// Of which region.
         region: RegionKey,
-        /// Which checkpoint.
         checkpoint: CheckpointId,
         reply: oneshot::Sender<Vec<(SubtaskId, Deferred<()>)>>,
     },
-    /// Everything has ended and no checkpoint is taken: answers with the cut of each subtask of the region.
-    LastCut {
-        /// Of which region.
+    /// Takes the snapshots that end a job without checkpoints.
+    FinalSnapshot {
         region: RegionKey,
-        /// A number for the sinks.
         checkpoint: CheckpointId,
-        reply: oneshot::Sender<Vec<(SubtaskId, Vec<OperatorCut>)>>,
+        reply: oneshot::Sender<Vec<(SubtaskId, Vec<OperatorSnapshot>)>>,
     },
-    /// A checkpoint is given up.
+    /// A checkpoint was aborted.
     Aborted {
-        /// Of which region.
         region: RegionKey,
-        /// Which checkpoint.
         checkpoint: CheckpointId,
     },
-    /// Something that these subtasks need has failed outside of the thread.
+    /// Fails subtasks whose exchange stream has broken.
     Fail {
-        /// Of which region.
         region: RegionKey,
-        /// Which subtasks.
         subtasks: Vec<SubtaskId>,
-        /// Becomes their error.
         message: String,
     },
-    /// Calls a subtask, if it runs.
+    /// Calls a subtask if it is running.
     Visit {
-        /// Of which region.
         region: RegionKey,
-        /// Which subtask.
         subtask: SubtaskId,
         /// Must not block.
         visit: Box<dyn FnOnce(&mut Subtask) + Send>,
     },
-    /// Hands the region's subtasks back, to be closed elsewhere.
+    /// Removes the region's subtasks, which the caller must close.
     Remove {
-        /// Which region.
         region: RegionKey,
         reply: oneshot::Sender<Vec<Subtask>>,
     },
@@ -92,7 +76,7 @@ pub enum SlotCommand {
     Stop,
 }
 
-/// A slot as the rest of the process sees it. Ends its thread when dropped.
+/// The handle of a slot. Dropping it ends the thread.
 pub struct Slot {
     commands: Sender<SlotCommand>,
     waker: SlotWaker,
@@ -125,7 +109,7 @@ impl Slot {
         self.waker.clone()
     }
 
-    /// Hands a command over; waits for room, not for its execution.
+    /// Queues a command. Waits for room in the queue, but not for the command's execution.
     pub async fn send(&self, command: SlotCommand) -> std::result::Result<(), SlotGone> {
         let mut command = command;
         let deadline = tokio::time::Instant::now() + COMMAND_TIMEOUT;
@@ -150,7 +134,7 @@ impl Slot {
         let Some(thread) = self.thread.lock().take() else {
             return;
         };
-        // A full queue empties as long as the thread lives; without it, the thread has ended.
+        // This fails only if the thread has ended or is stuck.
         let _ = self
             .commands
             .send_timeout(SlotCommand::Stop, COMMAND_TIMEOUT);
@@ -171,8 +155,8 @@ struct SlotThread {
     inbox: Receiver<SlotCommand>,
     parker: Parker,
     running: Vec<Subtask>,
-    /// Ended with an error. They keep their channels until the attempt is torn down, so that the subtasks around them do not
-    /// report broken channels over the real cause.
+    /// Failed subtasks keep their channels until the attempt ends. Otherwise, their neighbors would report broken channels, and hide
+    /// the real cause.
     failed: Vec<Subtask>,
     /// Whether a subtask has been blocked since `released_at`.
     was_blocked: bool,
@@ -234,7 +218,7 @@ impl SlotThread {
         }
     }
 
-    /// Whether any subtask was busy.
+    /// Returns whether any subtask was busy.
     fn step_all(&mut self) -> bool {
         let mut busy = false;
         let mut index = 0;
@@ -290,7 +274,7 @@ impl SlotThread {
                     found = true;
                     subtask.trigger(barrier.clone())
                 });
-                // Nobody listens any more when the call was given up.
+                // The caller may have timed out.
                 let _ = reply.send(found);
             }
             SlotCommand::Completed {
@@ -306,17 +290,17 @@ impl SlotThread {
                 });
                 let _ = reply.send(commits);
             }
-            SlotCommand::LastCut {
+            SlotCommand::FinalSnapshot {
                 region,
                 checkpoint,
                 reply,
             } => {
-                let mut cuts = Vec::new();
+                let mut snapshots = Vec::new();
                 self.for_each(&region, |subtask| {
-                    cuts.push((subtask.id(), subtask.last_cut(checkpoint)?));
+                    snapshots.push((subtask.id(), subtask.final_snapshot(checkpoint)?));
                     Ok(())
                 });
-                let _ = reply.send(cuts);
+                let _ = reply.send(snapshots);
             }
             SlotCommand::Aborted { region, checkpoint } => self.for_each(&region, |subtask| {
                 subtask.checkpoint_aborted(checkpoint);
@@ -365,7 +349,7 @@ impl SlotThread {
     }
 }
 
-/// Closes a subtask; a panic of a connector or operator ends here.
+/// Closes a subtask, and logs an error or a panic.
 pub fn close(subtask: &mut Subtask, ending: Ending) {
     if let Err(error) = guarded(|| subtask.close(ending)) {
         tracing::warn!(subtask = %subtask.id(), error = error.concealed(), "closing a subtask failed");

@@ -17,12 +17,12 @@ use weir_proto::jvm::{OpenAttempt, Report};
 
 use super::blobs::RestoredBlobs;
 use super::mailbox::Mailbox;
-use super::options::HostedOptions;
 use super::peers::Peers;
 use super::reporter::Reporter;
 use super::requests::Requests;
 use super::runtime::Runtime;
 use super::subtask::HostedSubtask;
+use crate::runtime::resources::hosted_options::HostedOptions;
 
 /// Exists from the deployment on, so that it can queue messages from JVMs that start sooner.
 pub struct HostedAttempt {

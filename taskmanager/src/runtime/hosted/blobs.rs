@@ -12,8 +12,8 @@ use weir_proto::{jvm, v1};
 use weir_snapshot::FileInfo;
 use weir_snapshot::rescale::parts;
 
-use crate::runtime::backend::SnapshotTargets;
-use crate::runtime::deploy::open::Site;
+use crate::runtime::deployment::open::Site;
+use crate::runtime::state::backend::SnapshotTargets;
 
 const FILE_NAME: &str = "hosted-state";
 

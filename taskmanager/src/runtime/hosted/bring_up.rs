@@ -23,11 +23,11 @@ use super::store::OperatorStore;
 use super::subtask::{HostedOperator, HostedSubtask};
 use crate::network::input::InputChannel;
 use crate::network::output::ChannelSender;
-use crate::runtime::deploy::connect::{Connected, Connecting, Senders, SubtaskFailure};
-use crate::runtime::deploy::open::Site;
-use crate::runtime::deploy::wiring::{Places, vertex};
-use crate::runtime::execution::Execution;
-use crate::runtime::on_slots::{FailureHandler, SlotExecution};
+use crate::runtime::deployment::connect::{Connected, Connecting, Senders, SubtaskFailure};
+use crate::runtime::deployment::open::Site;
+use crate::runtime::deployment::wiring::{Places, vertex};
+use crate::runtime::executions::Execution;
+use crate::runtime::executions::on_slots::{FailureHandler, SlotExecution};
 use crate::runtime::region::Region;
 use crate::runtime::resources::Resources;
 

@@ -9,7 +9,7 @@ use weir_jvm::path_text;
 use weir_proto::jvm::{OpenAttempt, ResolvedJar};
 use weir_proto::v1;
 
-use crate::runtime::deploy::open::Site;
+use crate::runtime::deployment::open::Site;
 use crate::runtime::region::Region;
 use crate::runtime::resources::Resources;
 use crate::user_code::artifacts;

@@ -17,12 +17,12 @@ use super::peers::Peers;
 use super::peers::link::{self, Route};
 use super::reporter::Reporter;
 use super::signals::Signals;
-use crate::runtime::deploy::open::{Site, max_parallelism};
-use crate::runtime::deploy::plan::Plan;
-use crate::runtime::deploy::wiring::Places;
-use crate::runtime::options::Hosting;
+use crate::runtime::deployment::open::{Site, max_parallelism};
+use crate::runtime::deployment::plan::Plan;
+use crate::runtime::deployment::wiring::Places;
 use crate::runtime::region::Region;
 use crate::runtime::resources::Resources;
+use crate::runtime::resources::options::Hosting;
 use crate::runtime::worker::results;
 
 /// The part of a deployment that runs in the JVM.

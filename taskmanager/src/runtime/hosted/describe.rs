@@ -8,8 +8,8 @@ use weir_proto::jvm::{self, OpenAttempt};
 use weir_proto::v1;
 
 use super::blobs;
-use crate::runtime::deploy::open::{Site, max_parallelism};
-use crate::runtime::deploy::wiring::Places;
+use crate::runtime::deployment::open::{Site, max_parallelism};
+use crate::runtime::deployment::wiring::Places;
 
 pub struct Description<'a> {
     pub site: &'a Site,

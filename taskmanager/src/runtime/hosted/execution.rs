@@ -11,11 +11,11 @@ use weir_proto::v1;
 use super::attempt::HostedAttempt;
 use super::thread_dump;
 use crate::network::exchange::receive::StreamKey;
-use crate::runtime::ending::Ending;
-use crate::runtime::execution::{Alignment, CommandError, Credits, Execution, Finished};
-use crate::runtime::on_slots::SlotExecution;
+use crate::runtime::events::AttemptKey;
+use crate::runtime::events::Ending;
+use crate::runtime::executions::on_slots::SlotExecution;
+use crate::runtime::executions::{Alignment, CommandError, Credits, Execution, Finished};
 use crate::runtime::region::Region;
-use crate::runtime::subtask::AttemptKey;
 
 pub(super) struct JvmExecution {
     pub java: Arc<HostedAttempt>,

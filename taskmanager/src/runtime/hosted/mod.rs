@@ -16,7 +16,6 @@ mod describe;
 mod execution;
 mod mailbox;
 mod measure;
-mod options;
 mod payload;
 mod peers;
 mod reporter;
@@ -28,4 +27,3 @@ mod subtask;
 mod thread_dump;
 
 pub use deploy::JvmPlan;
-pub use options::{HostedOptions, Stuck};

@@ -10,8 +10,8 @@ use weir_common::secrets::redact;
 use weir_dataflow::{Error, Result};
 use weir_proto::jvm::Failure;
 
+use crate::runtime::events::{EventKind, SubtaskEvent};
 use crate::runtime::region::Region;
-use crate::runtime::subtask::{EventKind, SubtaskEvent};
 
 /// A failure's text is stored in the Raft log.
 const MAX_FAILURE_BYTES: usize = 32 << 10;

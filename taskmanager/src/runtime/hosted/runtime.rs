@@ -12,7 +12,7 @@ use weir_proto::jvm::OpenAttempt;
 use weir_proto::v1;
 
 use super::mailbox::Mailbox;
-use super::options::HostedOptions;
+use crate::runtime::resources::hosted_options::HostedOptions;
 use crate::user_code::java::parse_line;
 
 /// Its `run(long)` reads the process endpoint.

@@ -10,7 +10,7 @@ use weir_dataflow::{Error, KeyedState, Result};
 use weir_jvm::Store;
 
 use super::channels::Barriers;
-use crate::runtime::backend::{KeyedBackend, Upload};
+use crate::runtime::state::backend::{KeyedBackend, Upload};
 
 /// Snapshots that are begun and neither acknowledged nor aborted.
 const MAX_BEGUN_SNAPSHOTS: usize = 64;

@@ -26,9 +26,8 @@ use super::measure::Totals;
 use super::reporter::Reporter;
 use super::signals::Signals;
 use super::store::OperatorStore;
-use crate::runtime::chain::OperatorCut;
+use crate::runtime::events::{EventKind, OperatorSnapshot, SubtaskSnapshot};
 use crate::runtime::meter::Meter;
-use crate::runtime::subtask::{Cut, EventKind};
 
 pub struct HostedOperator {
     pub info: OperatorInfo,
@@ -137,17 +136,17 @@ impl HostedSubtask {
         let seen = self.barriers.get(checkpoint)?;
         let sync_ms = snapshot.sync_ms;
         let sync = Duration::from_millis(sync_ms);
-        self.meter.record_cut(checkpoint, sync);
-        match self.cut_operators(snapshot, blobs, &seen.barrier) {
+        self.meter.record_snapshot(checkpoint, sync);
+        match self.snapshot_operators(snapshot, blobs, &seen.barrier) {
             Ok(operators) => {
-                let cut = Cut {
+                let taken = SubtaskSnapshot {
                     barrier: seen.barrier,
                     operators,
                     sync_ms,
                     alignment_ms: seen.alignment_ms,
                     in_flight: None,
                 };
-                self.reporter.tell(self.id, EventKind::Cut(cut));
+                self.reporter.tell(self.id, EventKind::Snapshot(taken));
             }
             Err(error) => {
                 let reason = error.to_string();
@@ -158,13 +157,13 @@ impl HostedSubtask {
     }
 
     /// Fails if state would be missing from the snapshot.
-    fn cut_operators(
+    fn snapshot_operators(
         &self,
         snapshot: &Acknowledge,
         mut blobs: HashMap<&str, Bytes>,
         barrier: &Barrier,
-    ) -> Result<Vec<OperatorCut>> {
-        let mut cuts = Vec::new();
+    ) -> Result<Vec<OperatorSnapshot>> {
+        let mut operators = Vec::new();
         for HostedOperator { info, store } in &self.operators {
             let store = store.as_deref();
             let keyed = store.and_then(|store| store.take_upload(barrier.checkpoint));
@@ -184,7 +183,7 @@ impl HostedSubtask {
             }
             let blob = blobs.remove(&*info.uid);
             let blob = blob.filter(|blob| !blob.is_empty());
-            cuts.push(OperatorCut {
+            operators.push(OperatorSnapshot {
                 info: info.clone(),
                 state_schema: String::new(),
                 part,
@@ -196,7 +195,7 @@ impl HostedSubtask {
             Some((unknown, _)) => Err(Error::Internal(format!(
                 "operator {unknown} has state but is not in the job graph"
             ))),
-            None => Ok(cuts),
+            None => Ok(operators),
         }
     }
 

@@ -1,13 +1,11 @@
 //! Keeps the order of the stream around a first operator that has batches in flight ([`weir_dataflow::Pipeline`]).
 
 use std::collections::VecDeque;
-use std::time::Duration;
 
 use weir_dataflow::{Batch, Emitted, Result};
 
-use super::{Input, Subtask};
+use super::{Input, Phase, Subtask};
 use crate::network::gate::GateEvent;
-use crate::runtime::meter::Wait;
 
 /// An unaligned barrier drains the pipeline into full outputs. A table function's output is unbounded,
 /// so after this many extra parts the barrier waits for room.
@@ -19,8 +17,6 @@ pub(super) struct Pipelined {
     batches: VecDeque<Option<i64>>,
     /// Parts emitted regardless of room since the pipeline was last empty.
     forced_parts: usize,
-    /// The last turn ended with the other process at work.
-    is_busy: bool,
 }
 
 impl Subtask {
@@ -57,16 +53,19 @@ impl Subtask {
         if self.collect(now_ms)? != Emitted::Nothing {
             return Ok(true);
         }
-        let has_capacity = self.chain.pipeline().is_some_and(|it| it.has_capacity());
+        let has_capacity = self
+            .chain
+            .pipeline()
+            .is_some_and(|pipeline| pipeline.has_capacity());
         if has_capacity && self.gate_events.is_empty() && !self.is_barrier_due() {
             return self.poll_channels(now_ms);
         }
         Ok(false)
     }
 
-    /// The pipeline's work that must not wait for room in the outputs.
+    /// Checks the worker, and drains the pipeline for an unaligned barrier. Neither waits for room in the outputs.
     pub(super) fn tend_pipeline(&mut self, now_ms: i64) -> Result<()> {
-        if self.ended || matches!(self.input, Input::HandedOver) {
+        if matches!(self.phase, Phase::Ended | Phase::HandedOver) {
             return Ok(());
         }
         self.chain.check_pipeline()?;
@@ -92,8 +91,8 @@ impl Subtask {
                     barrier, overtakes, ..
                 }),
                 _,
-            ) => *overtakes || barrier.overtakes(self.turned_ms),
-            (_, Input::Channels(input)) => input.is_overtaken(self.turned_ms),
+            ) => *overtakes || barrier.overtakes(self.schedule.step_ms()),
+            (_, Input::Channels(input)) => input.is_overtaken(self.schedule.step_ms()),
             _ => false,
         }
     }
@@ -108,24 +107,16 @@ impl Subtask {
         }
         if self.pipelined.batches.is_empty() {
             self.pipelined.forced_parts = 0;
-            self.handle_events(now_ms)?;
+            self.handle_gate_events(now_ms)?;
             // Before the next batch is taken, which the barrier would have to wait for again.
             self.overtake(now_ms)?;
         }
         Ok(emitted)
     }
 
-    /// At the end of a turn.
-    pub(super) fn note_pipeline_load(&mut self) {
-        self.pipelined.is_busy =
-            self.source_waits_for_python() || self.chain.pipeline().is_some_and(|it| it.is_busy());
-    }
-
-    /// Waiting for the other process is busy time, because more subtasks would shorten it.
-    pub(super) fn add_waiting(&self, time: Duration, wait: &Wait) {
-        match wait {
-            Wait::Input if self.pipelined.is_busy => self.meter.add_busy(time),
-            _ => self.meter.add_waiting(time, wait),
-        }
+    /// Whether a worker process is computing for this subtask.
+    pub(super) fn is_worker_busy(&mut self) -> bool {
+        let pipeline = self.chain.pipeline();
+        pipeline.is_some_and(|pipeline| pipeline.is_busy()) || self.source_waits_for_python()
     }
 }

@@ -1,82 +1,130 @@
-//! The turn of a subtask that reads a connector: rows, and the watermarks and idleness that follow from them.
+//! How a subtask reads a connector: its rows, and the watermarks and idleness that follow from them.
 
-use weir_dataflow::Result;
-use weir_operators::source::SourceStatus;
+use std::sync::Arc;
 
-use super::{Input, Subtask};
+use weir_dataflow::debloat::BatchLimit;
+use weir_dataflow::{OperatorInfo, Result};
+use weir_operators::source::{SourceOperator, SourceStatus};
+
+use super::alignment::AlignedSource;
+use super::source_report::SourceReporter;
+use super::{Input, Phase, Subtask};
+
+pub struct SourceInput {
+    pub(super) info: OperatorInfo,
+    pub(super) operator: Box<SourceOperator>,
+    /// Set if the source aligns its watermark with those of others.
+    pub(super) alignment: Option<Arc<AlignedSource>>,
+    /// Whether the consumers were told that the source is idle.
+    pub(super) is_idle: bool,
+    /// The total time in which the source could not read, because of backpressure or alignment.
+    pub(super) blocked_ms: i64,
+    pub(super) reporter: SourceReporter,
+    /// Whether the source is paused until the others of its alignment group catch up.
+    is_ahead: bool,
+    /// `None` in a job without checkpoints, which always reads full batches.
+    limit: Option<BatchLimit>,
+}
+
+impl SourceInput {
+    pub fn new(
+        info: OperatorInfo,
+        operator: Box<SourceOperator>,
+        alignment: Option<Arc<AlignedSource>>,
+        has_checkpoints: bool,
+    ) -> Self {
+        Self {
+            info,
+            operator,
+            alignment,
+            is_idle: false,
+            blocked_ms: 0,
+            reporter: SourceReporter::default(),
+            is_ahead: false,
+            limit: has_checkpoints.then(BatchLimit::default),
+        }
+    }
+
+    /// Converts monotonic time to reading time, which stands still while the source cannot read. Idle timeouts use it, so that the
+    /// watermark does not pass a split whose rows wait behind backpressure (as in Flink since FLINK-35886).
+    pub(super) fn reading_ms(&self, steady_ms: i64) -> i64 {
+        steady_ms - self.blocked_ms
+    }
+
+    /// Takes the time between two steps out of the reading time if the source could not read.
+    pub(super) fn account_pause(&mut self, paused_ms: i64, was_blocked: bool) {
+        if was_blocked || self.is_ahead {
+            self.blocked_ms += paused_ms;
+        }
+    }
+
+    pub(super) fn is_ahead(&self) -> bool {
+        self.is_ahead
+    }
+
+    pub(super) fn can_sleep(&self, steady_ms: i64) -> bool {
+        self.alignment.is_none() && self.operator.can_sleep(self.reading_ms(steady_ms))
+    }
+
+    /// Returns whether the source must wait for its alignment group. An idle or stopped source never waits, because it must
+    /// notice new rows or its end.
+    fn align(&mut self, has_ended: bool) -> bool {
+        let source = &self.operator;
+        self.is_ahead = !source.waits_for_python()
+            && self.alignment.as_ref().is_some_and(|alignment| {
+                let is_passive =
+                    has_ended || self.is_idle || source.is_stopped() || source.is_at_limit();
+                alignment.is_ahead((!is_passive).then(|| source.watermark().unwrap_or(i64::MIN)))
+            });
+        self.is_ahead
+    }
+}
 
 impl Subtask {
-    /// Reads one batch; true if there may be more at once. No barrier comes between the parts of a batch: the source's position is behind all of it.
+    /// Reads one batch, and returns whether more may be available. A batch can be emitted in parts. No barrier comes between
+    /// them, because the source's position is already past the whole batch.
     pub(super) fn poll_source(&mut self, now_ms: i64) -> Result<bool> {
-        self.is_ahead = !self.source_waits_for_python() && self.has_to_wait();
-        if self.is_ahead {
+        if let Input::Source(source) = &mut self.input
+            && source.align(self.phase == Phase::Ended)
+        {
             return Ok(false);
         }
-        loop {
-            let again = self.poll_source_once(now_ms)?;
-            match &self.input {
-                // The rest of the batch has a row that must follow the watermark.
-                Input::Source { source, .. } if source.has_rest() => {
-                    self.chain.outputs.release()?
-                }
-                _ => return self.trigger_held().map(|()| again),
-            }
+        let mut has_more = self.poll_source_once(now_ms)?;
+        // The rest of a batch starts with a row that must follow the watermark.
+        while matches!(&self.input, Input::Source(source) if source.operator.has_rest()) {
+            self.chain.outputs.release()?;
+            has_more = self.poll_source_once(now_ms)?;
         }
+        for barrier in self.barriers.take_postponed() {
+            self.trigger(barrier)?;
+        }
+        Ok(has_more)
     }
 
     pub(super) fn source_waits_for_python(&self) -> bool {
-        matches!(&self.input, Input::Source { source, .. } if source.waits_for_python())
-    }
-
-    fn trigger_held(&mut self) -> Result<()> {
-        let barriers = std::mem::take(&mut self.held_barriers);
-        barriers
-            .into_iter()
-            .try_for_each(|barrier| self.trigger(barrier))
+        matches!(&self.input, Input::Source(source) if source.operator.waits_for_python())
     }
 
     /// Ends the input at the current position, and emits what the operators hold.
     pub(super) fn drain_source(&mut self, now_ms: i64) -> Result<()> {
-        if let Input::Source { source, .. } = &mut self.input {
-            source.end();
+        if let Input::Source(source) = &mut self.input {
+            source.operator.end();
         }
         self.poll_source_once(now_ms)?;
         self.emit_all(now_ms)
     }
 
-    /// Watermark alignment: whether the source is too far ahead of others in its group. One that is idle or stopped reads on: there may be rows again, or the end.
-    fn has_to_wait(&self) -> bool {
-        let Input::Source {
-            source,
-            idle,
-            alignment: Some(alignment),
-            ..
-        } = &self.input
-        else {
-            return false;
-        };
-        let counts = !(self.ended || *idle || source.is_stopped() || source.is_at_limit());
-        alignment.is_ahead(counts.then(|| source.watermark().unwrap_or(i64::MIN)))
-    }
-
     fn poll_source_once(&mut self, now_ms: i64) -> Result<bool> {
-        let Input::Source {
-            source,
-            idle,
-            limit,
-            ..
-        } = &mut self.input
-        else {
+        let Input::Source(input) = &mut self.input else {
             return Ok(false);
         };
-        if self.ended {
+        if self.phase == Phase::Ended {
             return Ok(false);
         }
-        // Nobody is idle while nothing can be read: a split whose rows wait behind backpressure is not to be passed by the watermark (as in
-        // Flink since FLINK-35886).
-        let reading_ms = self.turned_ms - self.blocked_ms;
+        let reading_ms = input.reading_ms(self.schedule.step_ms());
+        let source = &mut input.operator;
         let was_at_limit = source.is_at_limit();
-        if let Some(limit) = limit
+        if let Some(limit) = &mut input.limit
             && !source.has_rest()
             && !source.waits_for_python()
         {
@@ -86,20 +134,21 @@ impl Subtask {
             .chain
             .in_source(now_ms, |out| source.poll(out, reading_ms))?;
         let read = source.take_read();
-        if let Some(limit) = limit {
+        if let Some(limit) = &mut input.limit {
             limit.emitted(read.rows as usize);
         }
-        self.meter.count_in(read.rows, read.bytes);
+        self.metering.meter.count_in(read.rows, read.bytes);
         if source.waits_for_python() {
             return Ok(false);
         }
         let watermark = source.take_watermark(reading_ms);
-        // Behind its last split a source may have ended. Others must not pass it before what waits for its last watermark has come.
-        let may_begin = status == SourceStatus::Pending;
-        let is_idle = (*idle || may_begin) && source.is_idle(reading_ms);
-        let was_idle = std::mem::replace(idle, is_idle);
-        let complete = !source.is_stopped();
+        // A source without splits may be about to end. If it were idle, other sources could pass the rows that wait for its final
+        // watermark. So it becomes idle only after a poll that found nothing.
+        let was_idle = input.is_idle;
+        let is_idle = (was_idle || status == SourceStatus::Pending) && source.is_idle(reading_ms);
+        let is_complete = !source.is_stopped();
         let has_reached_limit = source.is_at_limit() && !was_at_limit;
+        input.is_idle = is_idle;
         if let Some(watermark) = watermark {
             self.forward_watermark(watermark, now_ms)?;
             self.emit_all(now_ms)?;
@@ -108,19 +157,19 @@ impl Subtask {
             self.announce_idle(now_ms)?;
         }
         if was_idle && !is_idle {
-            self.announce_active()?;
+            self.announce_watermark()?;
         }
         match status {
             SourceStatus::Emitted => Ok(true),
-            // Only the job manager is told. The input of the operators goes on in the next round.
+            // Only the job manager is told, because the operators receive more input in the replay's next round.
             SourceStatus::Pending if has_reached_limit => self.report_end().map(|()| false),
             SourceStatus::Pending => Ok(false),
             SourceStatus::EndOfData => {
-                if complete {
+                if is_complete {
                     self.forward_watermark(i64::MAX, now_ms)?;
                     self.emit_all(now_ms)?;
                 }
-                self.end_of_data(complete, now_ms)?;
+                self.end_of_data(is_complete, now_ms)?;
                 Ok(true)
             }
         }

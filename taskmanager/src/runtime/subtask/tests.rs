@@ -7,22 +7,26 @@ use datafusion_physical_expr::PhysicalExpr;
 use datafusion_physical_expr::expressions::Column;
 use weir_dataflow::schema::encode_schema;
 use weir_dataflow::testing::{open_context, schema};
-use weir_dataflow::{Batch, SlotWaker, SourceEvent, SourceReader};
+use weir_dataflow::{Batch, Operator, SlotWaker, SourceEvent, SourceReader};
+use weir_operators::source::SourceOperator;
 use weir_proto::v1;
 
 use super::*;
 
 mod memory;
+mod order;
 
 use crate::memory::exchange::ExchangeMemory;
 use crate::network::channel::{ChannelReceiver, local};
 use crate::network::output::{ChannelSender, EdgeOutput, Outputs};
 use crate::network::partition::Partitioner;
-use crate::runtime::alignment::tests::{aligned, hears};
+use crate::runtime::chain::ChainedOperator;
+use crate::runtime::state::backend::NoState;
+use crate::runtime::subtask::alignment::tests::{aligned, hears};
 
 const IDLE_TIMEOUT_MS: u64 = 1000;
 
-/// Gives what a test put in.
+/// Returns the events that a test has prepared.
 struct Script {
     events: VecDeque<SourceEvent>,
     row_limit: usize,
@@ -146,13 +150,12 @@ fn source_with_channels<const N: usize>(
         attempt: context.info.attempt,
         region: 0,
     };
-    let input = Input::Source {
-        info: context.info,
-        source: Box::new(operator),
-        idle: false,
-        alignment: None,
-        limit: Some(Box::default()),
-    };
+    let input = Input::Source(Box::new(SourceInput::new(
+        context.info,
+        Box::new(operator),
+        None,
+        true,
+    )));
     let meter = Arc::new(Meter::new(&key.job, "job", "source", id));
     let (events, _) = mpsc::channel(8);
     let chain = Chain::new(Vec::new(), Outputs::new(vec![output]));
@@ -160,7 +163,16 @@ fn source_with_channels<const N: usize>(
     (subtask, receivers)
 }
 
-/// Everything that has come: the time of a row, `w` and a watermark, or `idle`.
+/// An open operator without keyed state.
+fn chained(operator: impl Operator + 'static) -> ChainedOperator {
+    let context = open_context(Vec::new(), schema(&[]), 0, 1);
+    let state = Box::new(NoState::new("test", context.info.key_groups()));
+    let mut chained = ChainedOperator::new(context.info.clone(), Box::new(operator), state);
+    chained.open(context).unwrap();
+    chained
+}
+
+/// Takes the channel's elements: the times of rows, `w` and a watermark, or `idle`.
 fn taken(receiver: &mut ChannelReceiver) -> Vec<String> {
     let mut taken = Vec::new();
     while let Some(element) = receiver.take() {
@@ -323,8 +335,8 @@ fn a_source_that_is_ahead_of_others_reads_nothing_and_is_not_idle() {
     ];
     let (mut subtask, mut receiver) = source(events, &clock);
     let others = Arc::new(aligned(2));
-    if let Input::Source { alignment, .. } = &mut subtask.input {
-        *alignment = Some(Arc::clone(&others));
+    if let Input::Source(source) = &mut subtask.input {
+        source.alignment = Some(Arc::clone(&others));
     }
     assert_eq!(subtask.step().unwrap(), Progress::Busy);
     assert_eq!(taken(&mut receiver), ["1000", "w1000"]);
@@ -339,7 +351,7 @@ fn a_source_that_is_ahead_of_others_reads_nothing_and_is_not_idle() {
     hears(&others, 1100, 2);
     assert_eq!(subtask.step().unwrap(), Progress::Busy);
     assert_eq!(taken(&mut receiver), ["1200", "w1200"]);
-    // From now on it is its own fault that nothing comes.
+    // Now the source could read, so its silence counts.
     clock.set(clock.now_ms() + IDLE_TIMEOUT_MS as i64);
     subtask.step().unwrap();
     assert_eq!(taken(&mut receiver), ["idle"]);

@@ -14,10 +14,10 @@ use super::cause::Cause;
 use super::forward::ControlClient as Client;
 use super::supervisor::{Deployed, Worker};
 use crate::network::exchange::receive::StreamKey;
-use crate::runtime::ending::Ending;
-use crate::runtime::execution::{Alignment, CommandError, Credits, Execution, Finished};
+use crate::runtime::events::AttemptKey;
+use crate::runtime::events::Ending;
+use crate::runtime::executions::{Alignment, CommandError, Credits, Execution, Finished};
 use crate::runtime::region::Region;
-use crate::runtime::subtask::AttemptKey;
 
 /// A worker reports a stuck subtask itself, with its stack trace. This is for when it cannot.
 const CANCEL_MARGIN: Duration = Duration::from_secs(3);

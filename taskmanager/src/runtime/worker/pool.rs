@@ -15,9 +15,9 @@ use super::access::TableAccess;
 use super::execution::WorkerExecution;
 use super::results;
 use super::supervisor::{Deployed, Worker};
-use crate::runtime::alignment::Relayed;
+use crate::runtime::events::AttemptKey;
 use crate::runtime::resources::Resources;
-use crate::runtime::subtask::AttemptKey;
+use crate::runtime::subtask::alignment::Relayed;
 
 /// The caller serializes the calls for one job.
 pub struct Workers {

@@ -8,7 +8,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::getpid;
 use weir_jvm::{Endpoint, Jvm};
 
-use crate::Stuck;
+use crate::runtime::resources::hosted_options::Stuck;
 
 const BLOCKED_THREADS: &str = "weir.host.observe.BlockedThreads";
 /// The JVM may be too stuck to answer.

@@ -32,9 +32,9 @@ use super::relay;
 use super::sizing::Memory;
 use crate::memory::account::Account;
 use crate::network::loopback;
-use crate::runtime::alignment::Relayed;
-use crate::runtime::copies::COPIES;
 use crate::runtime::resources::Resources;
+use crate::runtime::state::copies::COPIES;
+use crate::runtime::subtask::alignment::Relayed;
 
 /// A worker without an attempt waits this long for the next one, to keep its compiled code.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);

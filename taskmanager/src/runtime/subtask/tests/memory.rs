@@ -4,11 +4,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use weir_common::limits::CHANNEL_ELEMENTS;
 use weir_dataflow::testing::{MemoryState, batch, format_rows};
-use weir_dataflow::{Context, KeyedState, MemoryPool, OpenContext, Operator};
+use weir_dataflow::{Context, KeyedState, MemoryPool, OpenContext, Stateful};
 
 use super::*;
-use crate::runtime::backend::NoState;
-use crate::runtime::chain::ChainedOperator;
 
 /// Holds its input until the end of the data, and then emits one batch at a time.
 #[derive(Default)]
@@ -41,19 +39,23 @@ impl Operator for Holding {
         context.out.emit(self.batches.pop_front().unwrap())
     }
 
-    fn release_memory(&mut self, _: &mut Context<'_>) -> Result<()> {
-        self.releases.fetch_add(1, Ordering::Relaxed);
-        Ok(())
+    fn stateful(&mut self) -> Option<&mut dyn Stateful> {
+        Some(self)
     }
 }
 
-fn chained(operator: Holding) -> ChainedOperator {
-    let info = open_context(Vec::new(), schema(&[]), 0, 1).info;
-    ChainedOperator {
-        state: Box::new(NoState::new("holding", info.key_groups())),
-        info,
-        operator: Box::new(operator),
-        writing: false,
+impl Stateful for Holding {
+    fn state_schema(&self) -> String {
+        String::new()
+    }
+
+    fn write_frozen(&mut self, _: &mut Context<'_>) -> Result<bool> {
+        Ok(false)
+    }
+
+    fn release_memory(&mut self, _: &mut Context<'_>) -> Result<()> {
+        self.releases.fetch_add(1, Ordering::Relaxed);
+        Ok(())
     }
 }
 
@@ -114,14 +116,22 @@ fn a_keyed_operator_returns_borrowed_memory_and_keeps_its_state() {
     let lines: String = (0..1000).map(|key| format!("{key} {value}\n")).collect();
     let rows = batch(&schema, &lines).unwrap();
     operator.process(0, rows, &mut context).unwrap();
-    operator.release_memory(&mut context).unwrap();
+    operator
+        .stateful()
+        .unwrap()
+        .release_memory(&mut context)
+        .unwrap();
     assert!(pool.used_bytes() > 1_000_000, "it has not borrowed");
 
     let mut others: Vec<_> = (0..15).map(|_| pool.join()).collect();
     for other in &mut others {
         other.record(POOL_BYTES / 16);
     }
-    operator.release_memory(&mut context).unwrap();
+    operator
+        .stateful()
+        .unwrap()
+        .release_memory(&mut context)
+        .unwrap();
     assert!(pool.used_bytes() <= POOL_BYTES);
     let update = batch(&schema, "0 new").unwrap();
     operator.process(0, update, &mut context).unwrap();

@@ -1,0 +1,77 @@
+//! Finds the subtasks that hand over to the next attempt. Calls name that next attempt, because only its fence is valid by then.
+
+use std::sync::Arc;
+
+use futures::stream::BoxStream;
+use tokio::sync::oneshot;
+use weir_common::ids::{CheckpointId, SubtaskId};
+use weir_dataflow::Result;
+use weir_proto::v1;
+use weir_proto::v1::journal_part::Part;
+use weir_snapshot::rescale::range_from_proto;
+
+use super::registry::Registry;
+use crate::runtime::events::AttemptKey;
+use crate::runtime::region::Region;
+use crate::runtime::resources::Resources;
+use crate::runtime::slot::SlotCommand;
+use crate::runtime::state::handover_error;
+use crate::runtime::subtask::Subtask;
+
+/// The subtasks in this process that hand over.
+pub struct LocalPredecessors<'a> {
+    pub resources: &'a Resources,
+    pub registry: &'a Registry,
+}
+
+impl LocalPredecessors<'_> {
+    /// The region that has this subtask of the attempt before `next`, and its slot, if it runs here.
+    pub fn find(&self, next: &AttemptKey, id: SubtaskId) -> Option<(Arc<Region>, usize)> {
+        self.registry
+            .of(&next.before())
+            .iter()
+            .find_map(|execution| {
+                let region = Arc::clone(execution.region()?);
+                let slot = region.members.get(&id)?.slot;
+                Some((region, slot))
+            })
+    }
+
+    /// Calls a subtask of the attempt before `next` on its slot's thread.
+    ///
+    /// # Errors
+    /// If it does not run here.
+    pub async fn ask<T: Send + 'static>(
+        &self,
+        next: &AttemptKey,
+        id: SubtaskId,
+        question: impl FnOnce(&mut Subtask) -> T + Send + 'static,
+    ) -> Result<T> {
+        let gone = || handover_error(format!("subtask {id} is no longer running"));
+        let (region, slot) = self.find(next, id).ok_or_else(gone)?;
+        let (reply, answer) = oneshot::channel();
+        let command = SlotCommand::Visit {
+            region: region.key.clone(),
+            subtask: id,
+            visit: Box::new(move |subtask| drop(reply.send(question(subtask)))),
+        };
+        self.resources.command(slot, command).await?;
+        answer.await.map_err(|_| gone())
+    }
+
+    /// The journal that a successor asks for.
+    ///
+    /// # Errors
+    /// If there is no such journal here.
+    pub async fn journal(
+        &self,
+        next: &AttemptKey,
+        request: &v1::FollowRequest,
+    ) -> Result<BoxStream<'static, Result<Part>>> {
+        let id = request.predecessor.unwrap_or_default().into();
+        let since = CheckpointId(request.checkpoint_id);
+        let reader = self.ask(next, id, move |subtask| subtask.journal_since(since));
+        let groups = request.key_groups.as_ref().and_then(range_from_proto);
+        Ok(reader.await??.parts(groups))
+    }
+}

@@ -1,0 +1,82 @@
+//! When a subtask's operators get a tick, and when it needs its next step. Input and commands wake it earlier.
+
+use std::time::Duration;
+
+use super::{Input, Phase, Progress, Subtask};
+
+/// The interval of ticks. All subtasks tick at its multiples, so that a slot wakes once for them.
+const TICK_MS: i64 = 100;
+/// A sleeping subtask still refreshes its metrics and learns of failures.
+const SLEEP_MS: i64 = 1000;
+/// How often a subtask polls while it waits for something other than input.
+const POLL: Duration = Duration::from_millis(20);
+
+/// All times are of the monotonic clock.
+#[derive(Default)]
+pub struct Schedule {
+    step_ms: Option<i64>,
+    tick_ms: Option<i64>,
+    was_blocked: bool,
+    /// Whether the subtask has done no work since the last tick, so that its operators hold nothing back for the next one.
+    is_settled: bool,
+}
+
+impl Schedule {
+    /// Returns the time since the previous step began.
+    pub fn begin_step(&mut self, steady_ms: i64) -> i64 {
+        let previous_ms = self.step_ms.replace(steady_ms);
+        previous_ms.map_or(0, |previous_ms| {
+            steady_ms.saturating_sub(previous_ms).max(0)
+        })
+    }
+
+    pub fn end_step(&mut self, progress: Progress) {
+        self.was_blocked = progress == Progress::Blocked;
+        self.is_settled &= progress != Progress::Busy;
+    }
+
+    /// When the current or last step began.
+    pub fn step_ms(&self) -> i64 {
+        self.step_ms.unwrap_or(0)
+    }
+
+    /// Whether the last step was blocked.
+    pub fn was_blocked(&self) -> bool {
+        self.was_blocked
+    }
+
+    pub fn is_tick_due(&self) -> bool {
+        self.tick_ms
+            .is_none_or(|tick_ms| self.step_ms() / TICK_MS > tick_ms / TICK_MS)
+    }
+
+    pub fn record_tick(&mut self) {
+        (self.tick_ms, self.is_settled) = (self.step_ms, true);
+    }
+}
+
+impl Subtask {
+    /// The time until the next step is due, after one that found nothing to do.
+    pub fn longest_pause(&self) -> Duration {
+        if self.schedule.was_blocked
+            || matches!(&self.input, Input::Source(source) if source.is_ahead())
+            || self.chain.is_writing()
+            || self.handover.is_under_way()
+        {
+            return POLL;
+        }
+        let period_ms = if self.can_sleep() { SLEEP_MS } else { TICK_MS };
+        Duration::from_millis(period_ms.abs_diff(self.schedule.step_ms().rem_euclid(period_ms)))
+    }
+
+    fn can_sleep(&self) -> bool {
+        let is_input_passive = match &self.input {
+            Input::Source(source) => source.can_sleep(self.schedule.step_ms()),
+            Input::Channels(input) => !input.is_aligning() && self.gate_events.is_empty(),
+            Input::Moved => false,
+        };
+        // A subtask that has ended gets no ticks.
+        is_input_passive
+            && (self.phase == Phase::Ended || self.schedule.is_settled && self.chain.can_sleep())
+    }
+}
