@@ -1,7 +1,7 @@
 //! Top-N: the rows of each partition whose number by an order is within bounds.
 //!
 //! Of an insert-only input no more rows are kept than the end of the bounds; of an updating one all are, for those behind may come forward.
-//! Only the head of a long partition stays in memory. All rows of a batch count before its changes are emitted.
+//! Only the head of a long partition is sorted, and has to stay in memory. All rows of a batch count before its changes are emitted.
 
 mod emission;
 pub(crate) mod order;
@@ -80,7 +80,11 @@ impl KeyedOperator for Rank {
             .with_upsert_key(spec.upsert_key.as_ref())
             .with_ttl(spec.state_ttl_ms);
         if spec.input_retracts {
-            rows = rows.with_head(Ends::All(spec.end).of(0));
+            let end = Ends::All(spec.end).of(0);
+            rows = match spec.end_column {
+                Some(_) => rows.with_head(end),
+                None => rows.with_limit(end),
+            };
         }
         Ok(Self {
             spec: spec.clone(),

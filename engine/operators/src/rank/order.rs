@@ -73,7 +73,8 @@ impl SortOrder {
         table.codec().encode(batch.data(), &mut rows)?;
         let is_keyed = table.codec().has_upsert_key();
         let is_retraction = |row: usize| batch.kind(row).is_retraction();
-        let identity = |row: usize| (slots[row], table.codec().identity(rows.get(row)));
+        let identities = Vec::from_iter(rows.iter().map(|row| table.codec().identity(row)));
+        let identity = |row: usize| (slots[row], identities[row]);
         // An update has just removed its old row, which saves a search.
         let follows_own =
             |row: usize| row > 0 && is_retraction(row - 1) && identity(row - 1) == identity(row);
@@ -81,11 +82,11 @@ impl SortOrder {
             .map(|row| is_retraction(row) || (is_keyed && !follows_own(row)))
             .collect();
         let removing = (0..slots.len()).filter(|row| removes[*row]);
-        table.fetch_equal(removing.map(|row| (slots[row], rows.get(row))), state)?;
+        table.fetch_equal(removing.map(identity), state)?;
         for (row, slot) in slots.iter().enumerate() {
             // As in Flink, the retraction of an unknown row is ignored.
             if removes[row] {
-                table.remove_equal(*slot, keys.get(row), rows.get(row));
+                table.remove_equal(*slot, identities[row], rows.get(row));
             }
             if !is_retraction(row) {
                 table.put(*slot, keys.get(row), rows.get(row));

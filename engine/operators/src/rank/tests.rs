@@ -211,6 +211,33 @@ proptest! {
         }
         prop_assert_eq!(fold(&seen), model(&spec, &batches));
     }
+
+    /// A row replaces the one with its name, and a retraction needs only that name. The end is a constant or the key.
+    #[test]
+    fn rows_are_found_by_their_upsert_key(
+        batches in prop::collection::vec(prop::collection::vec((0..40, prop::option::weighted(0.7, 0..50)), 1..30), 1..12),
+        memory_bytes in prop::sample::select(vec![1, 3000, usize::MAX]),
+        end_column in prop::option::of(Just(1)),
+    ) {
+        let upsert_key = Some(v1::RowKey { columns: vec![1, 2] });
+        let end = if end_column.is_some() { 0 } else { 3 };
+        let spec = v1::Rank { upsert_key, end_column, ..spec(1, end, false, true) };
+        let mut harness = fixture(&spec).with_memory(memory_bytes).open();
+        let (mut table, mut seen) = (std::collections::BTreeMap::new(), Vec::new());
+        for changes in &batches {
+            let text = lines(changes, |(name, v)| {
+                table.remove(name);
+                let Some(v) = v.map(|v| v * 100 + name) else { return format!("-D null 3 n{name}") };
+                table.insert(*name, v);
+                format!("+U {v} 3 n{name}")
+            });
+            seen.extend(push(&mut harness, &text));
+            let mut first = Vec::from_iter(table.iter().map(|(name, v)| (v, name)));
+            first.sort_by(|a, b| b.cmp(a));
+            let first = first.iter().take(3).map(|(v, name)| format!("{v} 3 n{name}"));
+            prop_assert_eq!(fold(&seen), crate::testing::sorted(first.collect()));
+        }
+    }
 }
 
 #[test]
@@ -235,15 +262,31 @@ fn changes_behind_a_barrier_are_not_in_its_snapshot() {
 fn rows_expire_from_the_tail_of_a_long_list() {
     let mut spec = spec(1, 1, false, true);
     spec.state_ttl_ms = 1000;
-    let mut harness = fixture(&spec).open();
-    for (now_ms, values) in [(0, 20..40), (900, 0..20)] {
-        harness.tick(now_ms).unwrap();
-        push(&mut harness, &lines(values, |v| format!("{v} 1 a")));
+    for memory_bytes in [1, 3000, usize::MAX] {
+        let mut harness = fixture(&spec).with_memory(memory_bytes).open();
+        for (now_ms, values) in [(0, 20..40), (900, 0..20)] {
+            harness.tick(now_ms).unwrap();
+            push(&mut harness, &lines(values, |v| format!("{v} 1 a")));
+        }
+        (0..2).for_each(|_| harness.tick(1500).unwrap());
+        assert_eq!(push(&mut harness, "-D 19 1 a"), ["-U 19 1 a", "+U 18 1 a"]);
+        (0..2).for_each(|_| harness.tick(3000).unwrap());
+        assert_eq!(stored(&mut harness), 0);
     }
-    (0..2).for_each(|_| harness.tick(1500).unwrap());
-    assert_eq!(push(&mut harness, "-D 19 1 a"), ["-U 19 1 a", "+U 18 1 a"]);
-    (0..2).for_each(|_| harness.tick(3000).unwrap());
-    assert_eq!(stored(&mut harness), 0);
+}
+
+#[test]
+fn a_long_list_that_fits_is_not_indexed_on_disk() {
+    let mut harness = fixture(&spec(1, 1, false, true)).open();
+    push(&mut harness, &lines(0..100, |v| format!("{v} 1 a")));
+    assert_eq!(
+        push(
+            &mut harness,
+            &lines((1..100).rev(), |v| format!("-D {v} 1 a"))
+        ),
+        ["-U 99 1 a", "+U 0 1 a"]
+    );
+    assert_eq!(harness.state_entries(), 0);
 }
 
 #[test]

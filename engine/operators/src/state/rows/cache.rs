@@ -1,9 +1,12 @@
 //! The cached rows of a [`super::RowTable`], and the list of each key.
+//!
+//! If only the first rows of a sorted list are read, the others form a binary heap after them. Any change then takes logarithmic time.
 
 use std::ops::Range;
 
 use super::RowId;
 use super::arena::{Arena, Place};
+use super::index::Index;
 use crate::state::DirtySet;
 
 const NO_ROW: RowId = RowId::MAX;
@@ -26,6 +29,11 @@ pub struct Rows {
     has_lists: bool,
     single: Vec<RowId>,
     lists: Vec<Vec<RowId>>,
+    /// The index at which the heap starts in each list, if there is one.
+    pub heap_start: Option<usize>,
+    /// Built when a search first needs them. The owner adds new rows to `by_identity`.
+    pub by_identity: Option<Index>,
+    pub by_number: Option<Index>,
     /// The number of each key's next row.
     pub next_numbers: Vec<u64>,
     /// The number of keys that have a row.
@@ -34,8 +42,8 @@ pub struct Rows {
     pub all: Vec<Row>,
     pub stored: Vec<bool>,
     pub dirty: DirtySet,
-    /// Part of the identity of the row, or 0 until a search needs it.
-    tags: Vec<u16>,
+    /// The index in its list, for a row in a heap.
+    indexes: Vec<u32>,
     free: Vec<RowId>,
     arena: Arena,
 }
@@ -84,32 +92,72 @@ impl Rows {
         (self.get(id).0, self.all[id as usize].number)
     }
 
-    /// The index at which a row keeps its key's list sorted.
+    /// The index at which a row keeps its key's list sorted, or else the start of the heap.
     pub fn position(&self, slot: u32, note: &[u8], number: u64) -> usize {
-        self.list(slot)
+        let list = self.list(slot);
+        let sorted = self.heap_start.and_then(|start| list.get(..start));
+        sorted
+            .unwrap_or(list)
             .partition_point(|id| self.sort_key(*id) < (note, number))
     }
 
-    /// The index of the first row within `range` of a key's list whose bytes have the `sought` identity. Tags make it cheap to
-    /// skip the others.
-    pub fn find(
-        &mut self,
-        slot: u32,
-        range: Range<usize>,
-        sought: u128,
-        identity: impl Fn(&[u8]) -> u128,
-    ) -> Option<usize> {
-        let tag_of = |identity: u128| identity as u16 | 1;
-        let identity = |id: RowId| identity(self.arena.get(self.all[id as usize].place).1);
-        let (from, tags) = (range.start, self.tags.as_mut_slice());
-        let at = self.lists[slot as usize][range].iter().position(|id| {
-            let tag = &mut tags[*id as usize];
-            if *tag == 0 {
-                *tag = tag_of(identity(*id));
-            }
-            *tag == tag_of(sought) && identity(*id) == sought
-        });
-        Some(from + at?)
+    /// The index of a row in its sorted list.
+    pub fn index_of(&self, id: RowId) -> usize {
+        let (Row { slot, number, .. }, at) =
+            (self.all[id as usize], self.indexes[id as usize] as usize);
+        if self.list(slot).get(at) == Some(&id) {
+            return at;
+        }
+        self.position(slot, self.get(id).0, number)
+    }
+
+    /// An index of all rows in lists.
+    pub fn index(&self, hash: impl Fn(RowId) -> u64) -> Index {
+        let mut index = Index::default();
+        for id in self.lists.iter().flatten() {
+            index.add(*id, self.all[*id as usize], hash(*id));
+        }
+        index
+    }
+
+    /// Adds a row to a sorted list.
+    pub fn insert(&mut self, slot: u32, number: u64, (note, row): (&[u8], &[u8])) -> RowId {
+        let length = self.list(slot).len();
+        let Some(start) = self.heap_start.filter(|start| *start <= length) else {
+            return self.add(slot, self.position(slot, note, number), number, (note, row));
+        };
+        let id = self.add(slot, length, number, (note, row));
+        self.sift(slot, start, length);
+        if self.list(slot)[start] == id {
+            let at = self.position(slot, note, number);
+            let list = &mut self.lists[slot as usize];
+            list[at..=start].rotate_right(1);
+            self.indexes[list[start] as usize] = start as u32;
+        }
+        id
+    }
+
+    /// Moves the row at index `at` up or down to its place in the heap.
+    fn sift(&mut self, slot: u32, start: usize, at: usize) {
+        let mut at = at - start;
+        loop {
+            let heap = &self.lists[slot as usize][start..];
+            self.indexes[heap[at] as usize] = (start + at) as u32;
+            let key = |at: &usize| self.sort_key(heap[*at]);
+            let (own, children) = (key(&at), 2 * at + 1..heap.len().min(2 * at + 3));
+            let parent = at
+                .checked_sub(1)
+                .map(|before| before / 2)
+                .filter(|parent| own < key(parent));
+            let Some(next) =
+                parent.or_else(|| children.min_by_key(key).filter(|child| key(child) < own))
+            else {
+                return;
+            };
+            self.indexes[heap[next] as usize] = (start + at) as u32;
+            self.lists[slot as usize].swap(start + at, start + next);
+            at = next;
+        }
     }
 
     /// Sorts a list to which rows were appended.
@@ -137,12 +185,15 @@ impl Rows {
         let id = self.free.pop().unwrap_or_else(|| {
             self.all.push(row);
             self.stored.push(false);
-            self.tags.push(0);
+            self.indexes.push(0);
             self.dirty.grow(self.all.len());
             self.all.len() as RowId - 1
         });
         (self.all[id as usize], self.stored[id as usize]) = (row, false);
-        self.tags[id as usize] = 0;
+        self.indexes[id as usize] = at as u32;
+        if let Some(index) = &mut self.by_number {
+            index.add(id, row, number);
+        }
         self.filled += usize::from(self.list(slot).is_empty());
         if self.has_lists {
             self.lists[slot as usize].insert(at, id);
@@ -156,13 +207,33 @@ impl Rows {
     }
 
     /// Moves rows from a key's list to `removed`. They stay readable until they are [freed](Self::free).
+    /// Of a list with a heap, the range is one row or reaches the end.
     pub fn unlink(&mut self, slot: u32, range: Range<usize>, removed: &mut Vec<RowId>) {
         if range.is_empty() {
             return;
         }
-        match self.has_lists {
-            true => removed.extend(self.lists[slot as usize].drain(range)),
-            false => removed.push(std::mem::replace(&mut self.single[slot as usize], NO_ROW)),
+        let (first, length) = (removed.len(), self.list(slot).len());
+        if !self.has_lists {
+            removed.push(std::mem::replace(&mut self.single[slot as usize], NO_ROW));
+        } else if let Some(start) = self
+            .heap_start
+            .filter(|start| range.end.max(*start) < length)
+        {
+            debug_assert_eq!(range.len(), 1);
+            // The root follows the sorted rows, and the last row of the heap fills the gap.
+            let (list, gap) = (&mut self.lists[slot as usize], range.start.max(start));
+            list[range.start..=gap].rotate_left(1);
+            removed.push(list.swap_remove(gap));
+            if gap < list.len() {
+                self.sift(slot, start, gap);
+            }
+        } else {
+            removed.extend(self.lists[slot as usize].drain(range));
+        }
+        for index in self.by_identity.iter_mut().chain(&mut self.by_number) {
+            removed[first..]
+                .iter()
+                .for_each(|id| index.remove(*id, self.all[*id as usize]));
         }
         self.filled -= usize::from(self.list(slot).is_empty());
     }
@@ -175,7 +246,6 @@ impl Rows {
     }
 
     pub fn replace(&mut self, id: RowId, note: &[u8], row: &[u8]) {
-        self.tags[id as usize] = 0;
         let Row { place, size, .. } = &mut self.all[id as usize];
         self.arena.remove(*place);
         (*place, *size) = (self.arena.add(note, row), (note.len() + row.len()) as u32);
@@ -216,6 +286,7 @@ impl Rows {
             std::mem::replace(self, Self::new(self.has_lists)),
             Vec::new(),
         );
+        self.heap_start = old.heap_start;
         self.grow(slots.len());
         for (slot, from) in (0..).zip(slots) {
             if let Some(next) = self.next_numbers.get_mut(slot as usize) {
@@ -248,7 +319,13 @@ impl Rows {
         };
         (self.single.capacity() + self.free.capacity()) * 4
             + self.lists.capacity() * (size_of::<Vec<RowId>>() + 8)
-            + self.all.capacity() * (size_of::<Row>() + 3)
+            + self.all.capacity() * (size_of::<Row>() + 5)
+            + self
+                .by_identity
+                .iter()
+                .chain(&self.by_number)
+                .map(Index::memory)
+                .sum::<usize>()
             + listed
             + self.arena.memory()
             + self.dirty.memory()

@@ -127,8 +127,12 @@ impl RowTable {
                 None if self.shape == Shape::Log => &stored_note,
                 None => &[],
             };
-            let at = self.list(slot).len();
-            let id = self.rows.add(slot, at, number, (note, rows[index]));
+            let (end, row) = (self.list(slot).len(), (note, rows[index]));
+            let id = match self.rows.heap_start {
+                Some(_) => self.rows.insert(slot, number, row),
+                None => self.rows.add(slot, end, number, row),
+            };
+            self.identify(id, rows[index]);
             self.rows.stored[id as usize] = true;
             loading.ids.push(id);
         }
@@ -145,7 +149,7 @@ impl RowTable {
         state: &mut State<'_>,
     ) -> Result<Vec<RowId>> {
         self.place(&mut loading)?;
-        if self.shape == Shape::List {
+        if self.shape == Shape::List && self.rows.heap_start.is_none() {
             slots.iter().for_each(|slot| self.rows.sort(*slot));
         }
         let Some(mut expiry) = self.expiry.take() else {

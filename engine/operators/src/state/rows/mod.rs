@@ -3,6 +3,7 @@
 mod arena;
 mod cache;
 mod codec;
+mod index;
 mod load;
 mod table;
 mod tail;
@@ -172,7 +173,7 @@ impl RowTable {
         self.keys.key(slot)
     }
 
-    /// The rows of a key.
+    /// The rows of a key. After [`Self::with_limit`], only the first ones are in order.
     #[inline]
     pub fn list(&self, slot: u32) -> &[RowId] {
         self.rows.list(slot)
@@ -234,11 +235,11 @@ impl RowTable {
     pub fn add(&mut self, slot: u32, note: &[u8], row: &[u8]) -> RowId {
         let length = self.list(slot).len();
         let number = *self.rows.next_numbers.get(slot as usize).unwrap_or(&0);
-        let at = match self.shape {
-            Shape::List => self.rows.position(slot, note, number),
-            Shape::Value | Shape::Log => length,
+        let id = match self.shape {
+            Shape::List => self.rows.insert(slot, number, (note, row)),
+            Shape::Value | Shape::Log => self.rows.add(slot, length, number, (note, row)),
         };
-        let id = self.rows.add(slot, at, number, (note, row));
+        self.identify(id, row);
         self.number_bound = self.number_bound.map(|bound| bound.max(number + 1));
         // A reused ID may be frozen for a row that was removed before the barrier.
         self.rows.dirty.thaw(id);
@@ -246,9 +247,24 @@ impl RowTable {
         id
     }
 
+    /// Lets [`Self::remove_equal`] find a new row.
+    fn identify(&mut self, id: RowId, row: &[u8]) {
+        if let Some(index) = &mut self.rows.by_identity {
+            index.add(
+                id,
+                self.rows.all[id as usize],
+                self.codec.identity(row) as u64,
+            );
+        }
+    }
+
     /// Overwrites a row. The note must not change the order of its list.
     pub fn replace(&mut self, id: RowId, note: &[u8], row: &[u8]) {
         debug_assert_ne!(self.shape, Shape::Log, "the note is part of the stored key");
+        debug_assert!(
+            self.rows.by_identity.is_none(),
+            "the row would not be found"
+        );
         self.thaw(id);
         self.rows.replace(id, note, row);
         self.touch(id, false);
@@ -266,28 +282,22 @@ impl RowTable {
 
     /// Removes the oldest row of a [`Shape::List`] that equals the given one. If there is none, removes all rows with its upsert key:
     /// the state of Weir 0.1.0 can have several.
-    pub fn remove_equal(&mut self, slot: u32, note: &[u8], row: &[u8]) {
-        let [from, to] = [0, u64::MAX].map(|number| self.rows.position(slot, note, number));
-        let sought = self.codec.identity(row);
-        let find = |table: &mut Self, range| {
-            table
-                .rows
-                .find(slot, range, sought, |row| table.codec.identity(row))
+    pub fn remove_equal(&mut self, slot: u32, identity: u128, row: &[u8]) {
+        let identity_of = |id| self.codec.identity(self.rows.get(id).1);
+        let Some(index) = &self.rows.by_identity else {
+            self.rows.by_identity = Some(self.rows.index(|id| identity_of(id) as u64));
+            return self.remove_equal(slot, identity, row);
         };
-        let is_keyed = self.codec.has_upsert_key();
-        let found = find(self, from..to);
-        if let Some(at) =
-            found.filter(|at| !is_keyed || self.rows.get(self.list(slot)[*at]).1 == row)
-        {
+        let found = || index.find(slot, identity as u64);
+        let equal = found().filter(|id| self.bytes(*id) == row).take(2);
+        let oldest = equal.min_by_key(|id| self.sort_key(*id).1);
+        let others = match oldest {
+            Some(_) => Vec::new(),
+            None => found().filter(|id| identity_of(*id) == identity).collect(),
+        };
+        for id in oldest.into_iter().chain(others) {
+            let at = self.rows.index_of(id);
             self.remove(slot, at..at + 1);
-        } else if is_keyed {
-            let mut from = 0;
-            loop {
-                let rest = from..self.list(slot).len();
-                let Some(at) = find(self, rest) else { break };
-                self.remove(slot, at..at + 1);
-                from = at;
-            }
         }
     }
 

@@ -14,6 +14,8 @@ use crate::state::{State, Table, is_sparse};
 /// A list with each subtask's `number_bound` (big-endian). Earlier versions continue from it, and can share a job with this one
 /// during an upgrade.
 const NEXT_NUMBER: &str = "next-number";
+/// In a longer list, a number is found through an index.
+const MOST_SEARCHED: usize = if cfg!(test) { 2 } else { 64 };
 
 impl Table for RowTable {
     fn restore(
@@ -169,9 +171,19 @@ impl Table for RowTable {
 
 impl RowTable {
     /// The index of the row with this number in a key's list.
-    pub(super) fn index_of(&self, slot: u32, number: u64) -> Option<usize> {
-        let has_number = |id: &RowId| self.rows.all[*id as usize].number == number;
-        self.list(slot).iter().position(has_number)
+    pub(super) fn index_of(&mut self, slot: u32, number: u64) -> Option<usize> {
+        let number_of = |id: RowId| self.rows.all[id as usize].number;
+        if self.list(slot).len() <= MOST_SEARCHED {
+            return self
+                .list(slot)
+                .iter()
+                .position(|id| number_of(*id) == number);
+        }
+        if self.rows.by_number.is_none() {
+            self.rows.by_number = Some(self.rows.index(number_of));
+        }
+        let id = self.rows.by_number.as_ref()?.find(slot, number).next()?;
+        Some(self.rows.index_of(id))
     }
 
     /// Removes what a stored expiry time refers to. Returns `false` if it has been written since.

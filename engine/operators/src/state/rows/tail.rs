@@ -22,7 +22,7 @@ const BY_ORDER: u8 = 0;
 const BY_CONTENT: u8 = 1;
 /// Rows that a head has beyond those that are read, so that refills are rare.
 const MARGIN: usize = if cfg!(test) { 1 } else { 32 };
-/// A longer list is spilled under any budget, because inserting and removing take time in proportion to its length.
+/// A longer list without a heap is spilled under any budget, because inserting and removing take time in proportion to its length.
 const LONG: usize = if cfg!(test) { 12 } else { 1 << 14 };
 
 #[derive(Default)]
@@ -97,6 +97,13 @@ impl RowTable {
         self
     }
 
+    /// As [`Self::with_head`], for an operator that never reads more than `rows`. Only the head is kept sorted.
+    pub fn with_limit(mut self, rows: usize) -> Self {
+        self = self.with_head(rows);
+        self.rows.heap_start = self.tails.head;
+        self
+    }
+
     /// Spills those lists of `slots` that are too long for speed or for the budget. Row IDs become invalid.
     pub fn spill(&mut self, slots: &[u32], state: &mut State<'_>) -> Result<()> {
         let is_full = self.memory() > state.budget();
@@ -104,7 +111,8 @@ impl RowTable {
             // A small list is cheaper to evict as a whole.
             let is_large =
                 || self.tails.has(*slot) || self.rows.weight(*slot) > state.budget() / 64;
-            let is_due = self.list(*slot).len() > LONG || (is_full && is_large());
+            let is_long = self.rows.heap_start.is_none() && self.list(*slot).len() > LONG;
+            let is_due = is_long || (is_full && is_large());
             if is_due && self.spillable(*slot).is_some() {
                 while state.write_snapshot(&mut [self], WRITE_CHUNK)? {}
                 state.flush(&mut [self])?;
@@ -181,16 +189,13 @@ impl RowTable {
         Ok(())
     }
 
-    /// Caches the rows that [`Self::remove_equal`] will need for these slots and bytes.
-    pub fn fetch_equal<'a>(
+    /// Caches the rows that [`Self::remove_equal`] will need for these slots and identities.
+    pub fn fetch_equal(
         &mut self,
-        rows: impl Iterator<Item = (u32, &'a [u8])>,
+        rows: impl Iterator<Item = (u32, u128)>,
         state: &mut State<'_>,
     ) -> Result<()> {
-        let rows = rows.filter(|(slot, _)| self.tails.has(*slot));
-        let mut sought: Vec<_> = rows
-            .map(|(slot, row)| (slot, self.codec.identity(row)))
-            .collect();
+        let mut sought = Vec::from_iter(rows.filter(|(slot, _)| self.tails.has(*slot)));
         sought.sort_unstable();
         for of_key in sought.chunk_by(|a, b| a.0 == b.0) {
             let (slot, mut numbers) = (of_key[0].0, Vec::new());
@@ -216,7 +221,8 @@ impl RowTable {
         state: &mut State<'_>,
     ) -> Result<()> {
         let mut numbers: BTreeMap<u32, Vec<u64>> = BTreeMap::new();
-        for (_, entry) in entries.iter().filter(|_| !self.tails.by_slot.is_empty()) {
+        let has_tails = !self.tails.by_slot.is_empty();
+        for (_, entry) in entries.iter().filter(|_| has_tails) {
             let (key, suffix) = split_key(self.shape, entry)?;
             let number = parse_suffix(self.shape, suffix)?.1;
             let slot = self.keys.find(key).filter(|slot| self.tails.has(*slot));
