@@ -3,6 +3,7 @@
 //! In event time rows wait until the watermark has passed them and are sorted; late ones are dropped and counted. In processing time each row is
 //! taken as it comes. Output: the partition's columns, then the measures.
 
+mod folds;
 mod partition;
 mod pattern;
 mod step;

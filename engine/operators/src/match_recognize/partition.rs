@@ -6,13 +6,14 @@ use std::ops::Range;
 
 use weir_dataflow::Result;
 
+use super::folds::Folds;
 use super::pattern::{Run, Runs};
 use crate::codec::{Reader, put_bytes, put_signed, put_unsigned};
 use crate::postponed;
 use crate::state::Value;
 
 /// Rows that runs hold, and the runs.
-#[derive(Debug, Default, PartialEq, Eq)]
+#[derive(Default)]
 pub struct Partition {
     /// Number of the first of `rows`, and of the next one if there is none.
     pub first: u64,
@@ -22,6 +23,7 @@ pub struct Partition {
     /// What `rows` and `failures` take in memory: counting them at each row would take longer the longer a run is.
     row_bytes: usize,
     pub runs: Runs,
+    pub folds: Folds,
     /// The time of a pending timeout timer, if one is known. It is not stored.
     pub timer_ms: Option<i64>,
 }
@@ -74,6 +76,9 @@ impl Partition {
         let gone_bytes: usize = self.rows.drain(..gone).map(|row| cost(&row)).sum();
         self.row_bytes = self.row_bytes.saturating_sub(gone_bytes);
         self.first += gone as u64;
+        if self.rows.is_empty() {
+            self.folds = Folds::default();
+        }
         while let Some(entry) = self.failures.first_entry()
             && *entry.key() < self.first
         {
@@ -95,7 +100,9 @@ impl Value for Partition {
 
     fn memory(&self) -> usize {
         let runs = self.runs.partial.iter().chain(&self.runs.complete);
-        self.row_bytes + runs.map(|run| 48 + run.counts.len() * 4).sum::<usize>()
+        self.row_bytes
+            + self.folds.memory()
+            + runs.map(|run| 48 + run.counts.len() * 4).sum::<usize>()
     }
 
     fn encode(&self, out: &mut Vec<u8>) {
@@ -188,7 +195,16 @@ mod tests {
         assert_eq!(partition.row_bytes, 4 * 24 + 4 + 6);
         let mut bytes = Vec::new();
         partition.encode(&mut bytes);
-        assert_eq!(Partition::decode(&mut Reader(&bytes)).unwrap(), partition);
+        let decoded = Partition::decode(&mut Reader(&bytes)).unwrap();
+        assert_eq!(
+            (decoded.first, decoded.row_bytes),
+            (partition.first, partition.row_bytes)
+        );
+        assert_eq!(
+            (&decoded.rows, &decoded.failures),
+            (&partition.rows, &partition.failures)
+        );
+        assert_eq!(decoded.runs, partition.runs);
         assert_eq!(partition.row(9), Some(b"ccc".as_slice()));
         assert_eq!((partition.row(6), partition.row(10)), (None, None));
         partition.forget();

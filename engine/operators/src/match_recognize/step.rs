@@ -57,6 +57,8 @@ impl Stepper<'_> {
             partition.add_failures(number, failures.value(row));
         }
         let mut runs = std::mem::take(&mut partition.runs);
+        // If the row is taken back, these are dropped with it.
+        let mut folds = std::mem::take(&mut partition.folds);
         let before: Option<Runs> = self.failed.diverts_errors().then(|| runs.clone());
         let mut failed_runs = Vec::new();
         let mut test = |variable: usize, run: &Run| {
@@ -65,7 +67,7 @@ impl Stepper<'_> {
                 (None, None) => return Ok(true),
                 (None, Some(condition)) => condition,
             };
-            let values = self.values.of_run(condition, partition, run)?;
+            let values = self.values.of_run(condition, partition, run, &mut folds)?;
             match condition.test(&values) {
                 // To drop the new row for the value of an earlier one would drop every further row too.
                 Err(Error::Expression(error))
@@ -96,7 +98,8 @@ impl Stepper<'_> {
             .iter()
             .map(|run| Match::new(self.pattern, self.values, partition, run, time_ms))
             .collect();
-        partition.runs = runs;
+        folds.drop_unused();
+        (partition.runs, partition.folds) = (runs, folds);
         partition.forget();
         found
     }

@@ -19,9 +19,10 @@ use weir_layout::tables::{Aggregates, Columns};
 use weir_proto::v1;
 use weir_proto::v1::match_value::Pick;
 
+use super::folds::Folds;
 use super::partition::Partition;
 use super::pattern::Run;
-use crate::accumulator::{Accumulators, AggregatePlan, Overflows, results};
+use crate::accumulator::{AggregatePlan, Overflows, results};
 use crate::calc::{decode, expression_error, expression_of};
 use crate::postponed;
 use crate::state::rows_of;
@@ -288,8 +289,9 @@ impl Values {
         condition: &Condition,
         partition: &Partition,
         run: &Run,
+        folds: &mut Folds,
     ) -> Result<RecordBatch> {
-        let columns = self.columns_of(condition.needed.iter().copied(), partition, run)?;
+        let columns = self.columns_of(condition.needed.iter().copied(), partition, run, folds)?;
         rows_of(&self.schema, columns, 1)
     }
 
@@ -298,7 +300,7 @@ impl Values {
         let all = 0..self.values.len();
         let is_rowtime = |value: &usize| self.values[*value].is_rowtime;
         let of_rows = all.clone().filter(|value| !is_rowtime(value));
-        let mut columns = self.columns_of(of_rows, partition, run)?;
+        let mut columns = self.columns_of(of_rows, partition, run, &mut Folds::default())?;
         // A match of rows without a time has none, also if WITHIN has released it later.
         for value in all.filter(|value| is_rowtime(value) && time_ms > NULL_TIME_MS / 2) {
             let data_type = self.schema.field(value).data_type();
@@ -313,11 +315,12 @@ impl Values {
         values: impl Iterator<Item = usize>,
         partition: &Partition,
         run: &Run,
+        folds: &mut Folds,
     ) -> Result<Vec<ArrayRef>> {
         let (mut columns, mut decoded) = (self.nulls.clone(), Decoded::default());
         for value in values {
             match (
-                self.value(value, partition, run, &mut decoded),
+                self.value(value, partition, run, &mut decoded, folds),
                 self.errors.get(&value),
             ) {
                 (Err(Error::Data(message) | Error::Expression(message)), Some(error)) => {
@@ -335,6 +338,7 @@ impl Values {
         partition: &Partition,
         run: &Run,
         decoded: &mut Decoded,
+        folds: &mut Folds,
     ) -> Result<ArrayRef> {
         let of = &self.values[value];
         let mut rows = run.rows(of.variable);
@@ -350,8 +354,10 @@ impl Values {
             From::Last(offset, column) => (rows.nth_back(*offset as usize), *column),
             From::Aggregate(plan) => {
                 check(rows.clone())?;
-                let bytes: Vec<&[u8]> = rows.filter_map(|row| partition.row(row)).collect();
-                return aggregate(plan, &self.decode(&bytes)?);
+                let partials = folds.partials((value, plan), rows, |rows| {
+                    self.decode(&Vec::from_iter(rows.filter_map(|row| partition.row(row))))
+                })?;
+                return result(plan, &partials);
             }
         };
         row.map_or(Ok(()), |row| check(row..row + 1))?;
@@ -390,14 +396,9 @@ fn label(spec: &v1::MatchRecognize, value: &v1::MatchValue, column: &str) -> Str
 #[derive(Default)]
 struct Decoded(Vec<(u64, Vec<ArrayRef>)>);
 
-fn aggregate(plan: &AggregatePlan, rows: &RecordBatch) -> Result<ArrayRef> {
-    let mut accumulators = Accumulators::new(plan)?;
-    accumulators.grow(1);
-    let slots = vec![0; rows.num_rows()];
-    let prepared = accumulators.prepare(plan, rows, None, &slots)?;
-    accumulators.apply(plan, rows, &prepared, &slots)?;
+fn result(plan: &AggregatePlan, partials: &[ArrayRef]) -> Result<ArrayRef> {
     let mut overflows = Overflows::new();
-    let mut found = results(plan, &accumulators.partials(&[0])?, &mut overflows)?;
+    let mut found = results(plan, partials, &mut overflows)?;
     if let Some(error) = overflows.into_values().next() {
         return Err(Error::Expression(error));
     }

@@ -1,5 +1,7 @@
 //! Frames that begin some rows or some time in front of the current row: the rows that they may reach are kept, and each firing slides over them.
 
+mod summary;
+
 use std::borrow::Cow;
 
 use arrow::array::{ArrayRef, AsArray};
@@ -15,17 +17,27 @@ use weir_proto::v1::operator_state::Redistribution;
 
 use super::Rows;
 use super::cleanup::{Cleanup, retention_ms};
-use super::frames::{Evaluation, FrameCalls, Sorted, take_rows};
+use super::frames::{Continued, Evaluation, FrameCalls, Sorted, take_rows};
 use crate::accumulator::Overflows;
 use crate::codec::{Reader, ordered};
 use crate::state::{
     BatchKeys, RowId, RowTable, State, Table, TimerSource, Timers, ValueTable, rows_of,
 };
+use summary::{LONG_FRAME, Summaries, Summary};
 
 /// Timers are rounded up to multiples of this, so that many fire together.
 const TIMER_STEP_MS: i64 = 1000;
 /// Has `Bounded::reset_ms` as 8 big-endian bytes.
 const RESET_LIST: &str = "reset";
+
+/// A partition whose last frame will be summarized.
+struct Long {
+    summary: Summary,
+    /// The place of its first row, and the indexes of the stored rows that have places.
+    start: usize,
+    placed: Vec<usize>,
+    stored: usize,
+}
 
 /// Bounded frames.
 pub struct Bounded {
@@ -36,6 +48,9 @@ pub struct Bounded {
     schema: SchemaRef,
     encoder: KeyEncoder,
     calls: FrameCalls,
+    summaries: Summaries,
+    /// Whether long frames are summarized. The stored rows are then exactly the last frame.
+    summarizes: bool,
     rows_frame: bool,
     preceding: i64,
     /// Flink gives LAG an unbounded frame, which drops every late row.
@@ -76,6 +91,9 @@ impl Bounded {
             schema: input.clone(),
             encoder: KeyEncoder::new(input, &all)?,
             calls,
+            summaries: Summaries::default(),
+            // LAG can need any row of the frame.
+            summarizes: takes_late_rows && (!spec.rows || preceding >= LONG_FRAME as i64),
             rows_frame: spec.rows,
             preceding,
             takes_late_rows,
@@ -91,7 +109,8 @@ impl Bounded {
     }
 
     pub fn tables(&mut self) -> Vec<&mut dyn Table> {
-        let mut tables: Vec<&mut dyn Table> = vec![&mut self.past, &mut self.timers];
+        let mut tables: Vec<&mut dyn Table> =
+            vec![&mut self.past, &mut self.timers, &mut self.summaries];
         tables.extend(self.cleanup.as_mut().map(|it| it as _));
         tables
     }
@@ -221,53 +240,113 @@ impl Bounded {
                 self.drop_after(*slot, reset_ms.max(*time_ms));
             }
         }
-        let sorted = self.sort(rows, keys)?;
-        let out = self.calls.results(&sorted, rows.arguments, overflows)?;
+        let (sorted, long) = self.sort(rows, keys)?;
+        let sliding = &mut self.summaries.sliding;
+        let out = self
+            .calls
+            .continued(&sorted, rows.arguments, sliding, overflows)?;
         self.keep(rows, &keys.slots, &sorted)?;
+        let evaluated = std::mem::take(&mut self.summaries.sliding.partitions);
+        for ((partition, evaluated), mut long) in evaluated.into_iter().zip(long) {
+            let slot = keys.distinct[partition];
+            let all = long.stored + sorted.partitions[partition].len();
+            let index_of = |place: u32| {
+                let at = place as usize - long.start;
+                long.placed
+                    .get(at)
+                    .map_or_else(|| at - long.placed.len() + long.stored, |index| *index)
+            };
+            long.summary
+                .advance(evaluated, (all, self.past.list(slot).len()), index_of);
+            self.summaries.put(self.past.key(slot), long.summary);
+        }
+        self.summaries.count(rows.times.len());
         Ok(out)
     }
 
-    fn sort(&self, rows: &Rows<'_>, keys: &BatchKeys) -> Result<Sorted> {
+    /// How many of a partition's stored rows are not in the frame of the last of its `new` rows.
+    fn leaving(&self, past: &[RowId], new: &[u32], times: &[i64]) -> usize {
+        if self.rows_frame {
+            let frame = usize::try_from(self.preceding).map_or(usize::MAX, |reach| reach + 1);
+            return (past.len() + new.len())
+                .saturating_sub(frame)
+                .min(past.len());
+        }
+        let newest_ms = new.iter().map(|row| times[*row as usize]).max();
+        let start_ms = newest_ms.map(|it| it.saturating_sub(self.preceding));
+        past.iter()
+            .take_while(|row| Some(self.time_of(**row)) < start_ms)
+            .count()
+    }
+
+    fn sort(&mut self, rows: &Rows<'_>, keys: &BatchKeys) -> Result<(Sorted, Vec<Long>)> {
         let mut partitions = vec![Vec::new(); keys.distinct.len()];
         for (row, group) in (0..).zip(&keys.groups) {
             partitions[*group as usize].push(row);
         }
         let (mut bytes, mut places, mut times) = (Vec::new(), Vec::new(), Vec::new());
         let mut frames = vec![(0, 0); keys.slots.len()];
-        let mut positions = frames.clone();
-        for (slot, rows_of) in keys.distinct.iter().zip(&partitions) {
+        let (mut positions, mut long) = (frames.clone(), Vec::new());
+        for (partition, (slot, rows_of)) in keys.distinct.iter().zip(&partitions).enumerate() {
             let (start, past) = (places.len(), self.past.list(*slot));
+            let (stored, leaving) = (past.len(), self.leaving(past, rows_of, rows.times));
+            let is_long = self.summarizes && stored - leaving >= LONG_FRAME;
+            let summary = self
+                .summaries
+                .take(self.past.key(*slot), stored, leaving)
+                .filter(|_| is_long);
+            let placed = summary
+                .as_ref()
+                .map_or_else(|| (0..stored).collect(), |summary| summary.needed(leaving));
             // The places are in the new rows, followed by the past ones.
-            places.extend(((frames.len() + bytes.len()) as u32..).take(past.len()));
-            bytes.extend(past.iter().map(|row| self.past.bytes(*row)));
+            places.extend(((frames.len() + bytes.len()) as u32..).take(placed.len()));
+            bytes.extend(placed.iter().map(|index| self.past.bytes(past[*index])));
             // Only the times of the rows that leave a RANGE frame matter.
-            let newest_ms = rows_of.iter().map(|row| rows.times[*row as usize]).max();
-            let start_ms = newest_ms.map(|it| it.saturating_sub(self.preceding));
-            let leaves = |time: &i64| !self.rows_frame && Some(*time) < start_ms;
-            times.extend(past.iter().map(|row| self.time_of(*row)).take_while(leaves));
+            times.extend(past[..leaving].iter().map(|row| self.time_of(*row)));
             let first_new = places.len();
             times.resize(first_new, i64::MAX);
+            if is_long {
+                let continued = Continued {
+                    slot: summary.as_ref().and_then(Summary::slot),
+                    counted: summary.is_some().then_some(start as u32..first_new as u32),
+                    candidates: Vec::new(),
+                };
+                self.summaries
+                    .sliding
+                    .partitions
+                    .insert(partition, continued);
+                long.push(Long {
+                    summary: summary.unwrap_or_default(),
+                    start,
+                    placed,
+                    stored,
+                });
+            }
             places.extend(rows_of);
             times.extend(rows_of.iter().map(|row| rows.times[*row as usize]));
-            self.frames(start, first_new, &times, rows_of, &mut frames);
+            self.frames((start, stored), first_new, &times, rows_of, &mut frames);
             for (own, row) in (first_new..).zip(rows_of) {
                 positions[*row as usize] = (start as u32, own as u32);
             }
         }
         let past = rows_of(&self.schema, self.encoder.decode(&bytes)?, bytes.len())?;
         let all = concat_batches(&self.schema, [rows.arguments, &past])?;
-        Ok(Sorted {
-            rows: take_rows(&all, places)?,
-            frames,
-            positions,
-            partitions,
-        })
+        let rows = take_rows(&all, places)?;
+        Ok((
+            Sorted {
+                rows,
+                frames,
+                positions,
+                partitions,
+            },
+            long,
+        ))
     }
 
-    /// Frames of a partition's new rows; its rows begin at `start`, the new ones at `first_new`.
+    /// Frames of a partition's new rows; its `stored` rows begin at `start`, the new ones at `first_new`.
     fn frames(
         &self,
-        start: usize,
+        (start, stored): (usize, usize),
         first_new: usize,
         times: &[i64],
         rows_of: &[u32],
@@ -278,7 +357,7 @@ impl Bounded {
             let own = first_new + index;
             if self.rows_frame {
                 let reach = usize::try_from(self.preceding).unwrap_or(usize::MAX);
-                (low, high) = (own.saturating_sub(reach).max(start), own);
+                (low, high) = (start + (stored + index).saturating_sub(reach), own);
             } else {
                 while high + 1 < times.len() && times[high + 1] == times[own] || high < own {
                     high += 1;
@@ -296,7 +375,8 @@ impl Bounded {
         self.encoder
             .encode_into(rows.arguments, &mut self.encoded)?;
         // Of the newest row the time is needed: rows in front of it come too late.
-        let reach = usize::try_from(self.preceding.max(1)).unwrap_or(usize::MAX);
+        let reach = self.preceding.max(1).saturating_add(self.summarizes.into());
+        let reach = usize::try_from(reach).unwrap_or(usize::MAX);
         let filter = self
             .filter
             .map(|column| rows.arguments.column(column).as_boolean());

@@ -1,7 +1,8 @@
 //! Results of calls over frames of rows that are sorted already.
 
 use std::cmp::Ordering;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, UInt32Array, make_comparator};
 use arrow::compute::{SortOptions, concat, is_not_null, take, take_arrays};
@@ -69,6 +70,24 @@ pub(crate) struct Sorted {
     pub partitions: Vec<Vec<u32>>,
 }
 
+/// Lets sliding frames continue where an earlier evaluation ended.
+#[derive(Default)]
+pub(crate) struct Sliding {
+    pub accumulators: Option<Accumulators>,
+    /// By index in [`Sorted::partitions`], those that are continued now or later.
+    pub partitions: BTreeMap<usize, Continued>,
+}
+
+#[derive(Default)]
+pub(crate) struct Continued {
+    /// The slot that has the aggregates of the last frame.
+    pub slot: Option<u32>,
+    /// The places of that frame's rows, before the evaluation. Those that will not leave it may be missing.
+    pub counted: Option<Range<u32>>,
+    /// Afterwards, for each call that picks a row: the places in the last frame that beat all later ones.
+    pub candidates: Vec<Vec<u32>>,
+}
+
 impl FrameCalls {
     /// `input` are the columns that the calls read; `outputs` the types of their results.
     pub fn new(
@@ -127,11 +146,22 @@ impl FrameCalls {
         arguments: &RecordBatch,
         overflows: &mut Overflows,
     ) -> Result<Vec<ArrayRef>> {
+        self.continued(sorted, arguments, &mut Sliding::default(), overflows)
+    }
+
+    /// As [`Self::results`].
+    pub fn continued(
+        &self,
+        sorted: &Sorted,
+        arguments: &RecordBatch,
+        sliding: &mut Sliding,
+        overflows: &mut Overflows,
+    ) -> Result<Vec<ArrayRef>> {
         let mut aggregates = match &self.plan {
             Some(plan) if self.evaluation == Evaluation::Recompute => {
                 recompute(plan, sorted, overflows)?.into_iter()
             }
-            Some(plan) => results(plan, &slide(plan, sorted)?, overflows)?.into_iter(),
+            Some(plan) => results(plan, &slide(plan, sorted, sliding)?, overflows)?.into_iter(),
             None => Vec::new().into_iter(),
         };
         let mut out = Vec::with_capacity(self.found.len());
@@ -142,9 +172,9 @@ impl FrameCalls {
                         "an aggregate of an OVER has no result".to_owned(),
                     )
                 })?,
-                Found::First(picked) => sorted.pick(picked, |_, _| true)?,
-                Found::Last(picked) => sorted.pick(picked, |_, _| false)?,
-                Found::Extreme(picked, order) => sorted.extreme(picked, *order)?,
+                Found::First(picked) => sorted.pick(picked, sliding, |_, _| true)?,
+                Found::Last(picked) => sorted.pick(picked, sliding, |_, _| false)?,
+                Found::Extreme(picked, order) => sorted.extreme(picked, sliding, *order)?,
                 Found::Lag {
                     value,
                     filter,
@@ -161,16 +191,27 @@ impl FrameCalls {
 }
 
 /// Slides over the frames: rows that enter are added, rows that leave are taken back. Returns partial results.
-fn slide(plan: &AggregatePlan, sorted: &Sorted) -> Result<Vec<ArrayRef>> {
+fn slide(plan: &AggregatePlan, sorted: &Sorted, sliding: &mut Sliding) -> Result<Vec<ArrayRef>> {
+    let accumulators = sliding.accumulators.take();
+    let mut accumulators = accumulators.map_or_else(|| Accumulators::new(plan), Ok)?;
+    let first_slot = accumulators.len();
     let (mut rows, mut signs, mut slots) = (Vec::new(), Vec::new(), Vec::new());
     // The last step of each new row's frame.
     let mut ends = vec![0u32; sorted.frames.len()];
-    for (slot, rows_of) in sorted.partitions.iter().enumerate() {
+    for (partition, rows_of) in sorted.partitions.iter().enumerate() {
         let first = rows_of
             .first()
             .map_or(0, |row| sorted.frames[*row as usize].0);
         // Rows from `low` on and before `next` are in the accumulators.
         let (mut low, mut next) = (first, first);
+        let mut slot = (first_slot + partition) as u32;
+        if let Some(continued) = sliding.partitions.get_mut(&partition) {
+            slot = *continued.slot.get_or_insert(slot);
+            (low, next) = continued
+                .counted
+                .as_ref()
+                .map_or((low, next), |rows| (rows.start, rows.end));
+        }
         for row in rows_of {
             let (start, end) = sorted.frames[*row as usize];
             let leaving = low..start.min(next);
@@ -187,13 +228,13 @@ fn slide(plan: &AggregatePlan, sorted: &Sorted) -> Result<Vec<ArrayRef>> {
             (low, next) = (start, end);
             ends[*row as usize] = rows.len().saturating_sub(1) as u32;
         }
-        slots.resize(rows.len(), slot as u32);
+        slots.resize(rows.len(), slot);
     }
     let rows = take_rows(&sorted.rows, rows)?;
-    let mut accumulators = Accumulators::new(plan)?;
-    accumulators.grow(sorted.partitions.len());
+    accumulators.grow(first_slot + sorted.partitions.len());
     let prepared = accumulators.prepare(plan, &rows, Some(&signs), &slots)?;
     let partials = accumulators.scan(plan, &rows, &prepared, &slots)?;
+    sliding.accumulators = Some(accumulators);
     Ok(take_arrays(&partials, &UInt32Array::from(ends), None)?)
 }
 
@@ -269,11 +310,16 @@ impl Sorted {
     }
 
     /// The best value of each frame. `beats` says whether a row is better than a later one.
-    fn pick(&self, picked: &Picked, beats: impl Fn(usize, usize) -> bool) -> Result<ArrayRef> {
+    fn pick(
+        &self,
+        picked: &Picked,
+        sliding: &mut Sliding,
+        beats: impl Fn(usize, usize) -> bool,
+    ) -> Result<ArrayRef> {
         let (counts, mut best) = (self.counts(picked), vec![None; self.frames.len()]);
         // The rows of the frame that beat all later ones.
         let mut candidates = VecDeque::new();
-        for rows in &self.partitions {
+        for (partition, rows) in self.partitions.iter().enumerate() {
             let mut next = 0;
             candidates.clear();
             for row in rows.iter().map(|row| *row as usize) {
@@ -289,6 +335,11 @@ impl Sorted {
                 }
                 (best[row], next) = (candidates.front().map(|row| *row as u32), end);
             }
+            if let Some(continued) = sliding.partitions.get_mut(&partition) {
+                continued
+                    .candidates
+                    .push(candidates.iter().map(|row| *row as u32).collect());
+            }
         }
         Ok(take(
             self.rows.column(picked.value),
@@ -298,11 +349,11 @@ impl Sorted {
     }
 
     /// As in Java's `Double.compare`, NaN is the largest value and -0.0 is below 0.0.
-    fn extreme(&self, picked: &Picked, order: Ordering) -> Result<ArrayRef> {
+    fn extreme(&self, picked: &Picked, sliding: &mut Sliding, order: Ordering) -> Result<ArrayRef> {
         let values = self.rows.column(picked.value);
         let comparator = |of: &ArrayRef| make_comparator(of, of, SortOptions::default());
         let (by_value, by_bits) = (comparator(&comparable(values))?, comparator(values)?);
-        self.pick(picked, |old, new| {
+        self.pick(picked, sliding, |old, new| {
             by_value(old, new).then_with(|| by_bits(old, new)) == order
         })
     }

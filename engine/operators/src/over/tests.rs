@@ -6,8 +6,8 @@ use weir_proto::v1::operator::Kind;
 
 use super::*;
 use crate::testing::{
-    Fixture, after_restore, assert_frozen, integers, rows_in, rows_until, side_by_side, sorted,
-    time,
+    Fixture, after_restore, assert_frozen, at, cell, integers, lines, parse, rows_in, rows_until,
+    side_by_side, sorted, time,
 };
 use crate::testing::{over_spec as spec, timed_input as input, timed_rows as rows};
 
@@ -297,5 +297,33 @@ proptest! {
             .collect();
         out.sort();
         prop_assert_eq!(out, model(rows_frame, preceding, &all));
+    }
+
+    /// Small steps continue a summary of the frame, and an operator without memory has none.
+    #[test]
+    fn long_frames_have_the_same_results_with_and_without_a_summary(
+        steps in prop::collection::vec(prop::collection::vec((0i64..2, 0i64..3, prop::option::weighted(0.7, 0i64..9)), 1..4), 60),
+        rows_frame: bool,
+        processing_time: bool,
+        preceding in 2i64..40,
+    ) {
+        let calls = ["SUM 2", "COUNT DISTINCT 2", "MAX 2", "MIN 2", "FIRST_VALUE 2", "LAST_VALUE 2"];
+        let fixture = fixture(&v1::OverAggregate { processing_time, ..spec(rows_frame, Some(preceding), &calls) });
+        let [summarized, whole] = [usize::MAX, 1].map(|memory_bytes| {
+            let (mut harness, mut time_ms) = (fixture.with_memory(memory_bytes).open(), 0);
+            for step in &steps {
+                time_ms += 1;
+                let text = lines(step, |(k, later_ms, v)| {
+                    time_ms += later_ms;
+                    format!("{k} {} {}", at(time_ms), cell(*v))
+                });
+                harness.tick(time_ms).unwrap();
+                harness.push(0, parse(&input(), &text)).unwrap();
+                harness.watermark(time_ms).unwrap();
+            }
+            harness.rows().unwrap()
+        });
+        prop_assert_eq!(summarized.len(), steps.concat().len());
+        prop_assert_eq!(summarized, whole);
     }
 }
