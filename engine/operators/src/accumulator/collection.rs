@@ -42,8 +42,10 @@ pub struct Collection {
     /// For ROW values: the fields that identify one. `None` if all do.
     row_key: Option<Vec<usize>>,
     groups: Vec<Group>,
-    /// By slot and place.
-    pub(super) changes: Changes<(u32, i64), Option<Entry>>,
+    /// By slot and place, with their stored values.
+    pub(super) changes: Changes<(u32, i64), Option<Vec<u8>>>,
+    /// Whether any count has been negative.
+    has_negative: bool,
     bytes: usize,
 }
 
@@ -70,6 +72,7 @@ impl Collection {
             row_key: None,
             groups: Vec::new(),
             changes: Changes::default(),
+            has_negative: false,
             bytes: 0,
         })
     }
@@ -101,8 +104,8 @@ impl Collection {
         let entries = self.groups[slot as usize].with_hash(hash_key(identity), i64::MIN);
         entries
             .map(|(_, entry)| entry)
-            .filter(move |entry| entry.count > 0 && *self.identity(&entry.bytes) == *identity)
-            .map(|entry| &*entry.bytes)
+            .filter(move |entry| entry.count > 0 && *self.identity(entry.bytes) == *identity)
+            .map(|entry| entry.bytes)
     }
 
     /// Rewrites a batch so that a retraction names the stored value with its row key, and an insertion first retracts that value.
@@ -149,16 +152,18 @@ impl Collection {
     pub fn take_over(&mut self, slot: usize, other: &mut Self, from: usize) {
         self.groups[slot] = std::mem::take(&mut other.groups[from]);
         self.bytes += self.groups[slot].memory();
+        self.has_negative |= other.has_negative;
     }
 
     /// No values.
     pub fn reset(&mut self, slot: usize) {
-        let places: Vec<i64> = self.groups[slot]
-            .entries()
-            .map(|(place, _)| place)
-            .collect();
-        for place in places {
-            self.remove(slot, place);
+        let group = std::mem::take(&mut self.groups[slot]);
+        self.bytes -= group.memory();
+        for (place, entry) in group.entries() {
+            self.changes
+                .record((slot as u32, place), (true, false), || {
+                    Some(stored_value(entry))
+                });
         }
     }
 
@@ -220,61 +225,44 @@ impl Collection {
         }
         for _ in 0..times.abs() {
             // One that was taken back before, or the first one that is there: of a value there are never both.
-            let first = self.groups[slot].find(value, 0);
-            let known = first.filter(|(_, count)| *count == -times.signum());
+            let first = (times < 0 || self.has_negative).then(|| self.groups[slot].find(value, 0));
+            let known = first
+                .flatten()
+                .filter(|(_, count)| *count == -times.signum());
             let place = known.map(|(place, _)| place);
             self.count(slot, place, value, times.signum());
         }
     }
 
     /// Adds to the count of the entry at `place`, or of a new one behind all others.
-    fn count(&mut self, slot: usize, place: Option<i64>, value: (&[u8], u64), times: i64) {
+    fn count(&mut self, slot: usize, place: Option<i64>, (bytes, hash): (&[u8], u64), times: i64) {
         let group = &self.groups[slot];
+        let before = place.and_then(|place| group.get(place));
         let place = place.unwrap_or_else(|| {
             let last = group.entries().next_back();
             last.map_or(0, |(place, _)| place + 1)
         });
-        let before = group.get(place).map_or(0, |entry| entry.count);
-        if before + times == 0 {
-            self.remove(slot, place);
-            return;
-        }
-        self.touch(slot, place);
-        match self.groups[slot].count_mut(place) {
-            Some(count) => *count += times,
-            None => self.insert(slot, place, value, times),
+        let count = before.map_or(0, |entry| entry.count) + times;
+        if before.is_some() || count != 0 {
+            let existence = (before.is_some(), count != 0);
+            self.changes
+                .record((slot as u32, place), existence, || before.map(stored_value));
+            self.set(slot, place, Entry { bytes, count, hash });
         }
     }
 
-    fn insert(&mut self, slot: usize, place: i64, (bytes, hash): (&[u8], u64), count: i64) {
-        let bytes = bytes.into();
-        self.edit(slot, |group| {
-            group.insert(place, Entry { bytes, count, hash })
-        });
-    }
-
-    fn remove(&mut self, slot: usize, place: i64) {
-        self.touch(slot, place);
-        self.edit(slot, |group| group.remove(place));
-    }
-
-    fn edit(&mut self, slot: usize, change: impl FnOnce(&mut Group)) {
+    fn set(&mut self, slot: usize, place: i64, entry: Entry<&[u8]>) {
         let group = &mut self.groups[slot];
+        self.has_negative |= entry.count < 0;
         self.bytes -= group.memory();
-        change(group);
+        group.set(place, entry);
         self.bytes += group.memory();
-    }
-
-    /// An entry is about to change: if it is frozen, what it was is set aside.
-    fn touch(&mut self, slot: usize, place: i64) {
-        let before = || self.groups[slot].get(place).cloned();
-        self.changes.record((slot as u32, place), before);
     }
 
     /// All values of one slot are those of another, behind its own.
     pub fn absorb(&mut self, from: usize, into: usize) {
         for (_, entry) in self.groups[from].clone().entries() {
-            self.add(into, &entry.bytes, entry.count);
+            self.add(into, entry.bytes, entry.count);
         }
     }
 
@@ -326,17 +314,22 @@ impl Collection {
             });
             return self.pick(picked.collect());
         }
-        let entries: Vec<&Entry> = slots.iter().flat_map(of).collect();
-        let lengths: Vec<usize> = slots.iter().map(|slot| of(slot).count()).collect();
-        let bytes: Vec<&[u8]> = entries.iter().map(|entry| &*entry.bytes).collect();
+        let (mut bytes, mut counts, mut lengths) = (Vec::new(), Vec::new(), Vec::new());
+        for slot in slots {
+            let start = bytes.len();
+            of(slot).for_each(|entry| {
+                bytes.push(entry.bytes);
+                counts.extend((self.shape == Shape::Bag).then_some(entry.count));
+            });
+            lengths.push(bytes.len() - start);
+        }
         let values = self.decode(&bytes)?;
         let DataType::List(item) = &self.storage else {
             return Err(mismatch());
         };
         let items: ArrayRef = match self.shape {
             Shape::Bag => {
-                let counts = entries.iter().map(|entry| entry.count);
-                let counts: ArrayRef = Arc::new(Int64Array::from_iter_values(counts));
+                let counts: ArrayRef = Arc::new(Int64Array::from(counts));
                 Arc::new(StructArray::try_new(
                     pair(item)?.clone(),
                     vec![values, counts],
@@ -351,8 +344,8 @@ impl Collection {
         Ok(Arc::new(list))
     }
 
-    fn pick(&self, picked: Vec<Option<&Entry>>) -> Result<ArrayRef> {
-        let bytes: Vec<&[u8]> = picked.iter().flatten().map(|entry| &*entry.bytes).collect();
+    fn pick(&self, picked: Vec<Option<Entry<&[u8]>>>) -> Result<ArrayRef> {
+        let bytes: Vec<&[u8]> = picked.iter().flatten().map(|entry| entry.bytes).collect();
         if bytes.len() == picked.len() {
             return self.decode(&bytes);
         }
@@ -374,17 +367,12 @@ impl Collection {
 
     /// At most `limit` frozen entries, as they were at the freeze.
     pub fn take_frozen(&mut self, limit: usize) -> Vec<FrozenEntry> {
-        let current = |(slot, at): &(u32, i64)| self.groups[*slot as usize].get(*at).cloned();
-        let encoded = |((slot, place), entry): ((u32, i64), Option<Entry>)| {
-            let value = entry.map(|entry| {
-                let mut value = Vec::with_capacity(entry.bytes.len() + 2);
-                put_signed(entry.count, &mut value);
-                value.extend_from_slice(&entry.bytes);
-                value
-            });
-            (slot, place.to_le_bytes().to_vec(), value)
-        };
-        self.changes.take(limit, current).map(encoded).collect()
+        let current =
+            |(slot, at): &(u32, i64)| self.groups[*slot as usize].get(*at).map(stored_value);
+        let frozen = self.changes.take(limit, current);
+        frozen
+            .map(|((slot, place), value)| (slot, place.to_le_bytes().to_vec(), value))
+            .collect()
     }
 
     /// An entry of keyed state.
@@ -395,15 +383,23 @@ impl Collection {
         let (place, slot) = (i64::from_le_bytes(place), slot as usize);
         let count = value.signed()?;
         if self.groups[slot].get(place).is_none() {
-            self.insert(slot, place, self.hashed(value.0), count);
+            let (bytes, hash) = self.hashed(value.0);
+            self.set(slot, place, Entry { bytes, count, hash });
         }
         Ok(())
     }
 
     /// Bytes in memory, roughly.
     pub fn memory(&self) -> usize {
-        self.groups.capacity() * size_of::<Group>() + self.bytes + self.changes.len() * 32
+        self.groups.capacity() * size_of::<Group>() + self.bytes + self.changes.len() * 48
     }
+}
+
+fn stored_value(entry: Entry<&[u8]>) -> Vec<u8> {
+    let mut value = Vec::with_capacity(entry.bytes.len() + 2);
+    put_signed(entry.count, &mut value);
+    value.extend_from_slice(entry.bytes);
+    value
 }
 
 fn pair(item: &FieldRef) -> Result<&Fields> {
@@ -502,7 +498,11 @@ mod tests {
         let kinds = vec![RowKind::Delete; slots.len()];
         let signs = last.signs(&slots, &kinds, &newest_first).unwrap();
         assert!(signs.iter().all(|sign| *sign == -1));
-        assert_eq!(VISITS.take(), slots.len(), "one entry per retraction");
+        assert_eq!(
+            VISITS.take(),
+            2 * slots.len(),
+            "each entry is indexed and then found"
+        );
         last.update(&slots, Some(&signs), &newest_first).unwrap();
         assert_eq!(last.gather(&[0]).unwrap().null_count(), 1);
         // A search through all would visit 500 entries per retraction.

@@ -25,7 +25,7 @@ const ITEM_BYTES: usize = 80;
 const MIN_CACHED: usize = if cfg!(test) { 1 } else { 64 };
 
 /// One value; those of a column are all of one variant.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) enum Item {
     /// Integers, and floats in an order-keeping form.
     Int(i64),
@@ -88,7 +88,8 @@ impl Multiset {
         self.items -= values.len();
         self.bounds.remove(&(slot as u32));
         for (item, count) in values {
-            self.changes.record((slot as u32, item), || count);
+            self.changes
+                .record((slot as u32, item), (count != 0, false), || count);
         }
     }
 
@@ -116,13 +117,15 @@ impl Multiset {
         let is_covered = self.covers(slot as u32, &item);
         let group = &mut self.groups[slot];
         let length = group.len();
-        let count = group.entry(item.clone()).or_default();
-        let before = std::mem::replace(count, *count + times);
-        if *count == 0 && is_covered {
-            group.remove(&item);
-        }
+        let before = match group.entry(item.clone()) {
+            Entry::Vacant(new) => *new.insert(times) - times,
+            Entry::Occupied(known) if *known.get() == -times && is_covered => known.remove(),
+            Entry::Occupied(mut known) => known.insert(*known.get() + times),
+        };
         self.items = self.items + group.len() - length;
-        self.changes.record((slot as u32, item), || before);
+        let existence = (before != 0, before != -times);
+        self.changes
+            .record((slot as u32, item), existence, || before);
     }
 
     /// The smallest or largest value of each slot.

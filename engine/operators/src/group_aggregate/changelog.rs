@@ -1,8 +1,8 @@
 //! What a batch changed, as rows: for each group that it touched the old result against the new one.
 
-use arrow::array::{Array, ArrayRef, BooleanArray, RecordBatch, UInt32Array};
+use arrow::array::{Array, ArrayRef, BooleanArray, RecordBatch, UInt32Array, make_comparator};
 use arrow::compute::kernels::cmp::not_distinct;
-use arrow::compute::{and, interleave, take};
+use arrow::compute::{SortOptions, and, interleave, take};
 use arrow::datatypes::SchemaRef;
 use weir_dataflow::{Batch, Result, RowKind, nested};
 
@@ -49,10 +49,14 @@ impl Touched {
         schema: &SchemaRef,
         emission: Emission,
     ) -> Result<Batch> {
-        let same = self.unchanged()?;
+        let same = if emission.unchanged {
+            None
+        } else {
+            self.unchanged()?
+        };
         let stays = |group| {
             same.as_ref()
-                .is_none_or(|same| !emission.unchanged && same.value(group))
+                .map_or(self.after.is_empty(), |same| same.value(group))
         };
         let (mut kinds, mut picks) = (Vec::new(), Vec::new());
         for (group, existence) in self.existence.iter().enumerate() {
@@ -77,7 +81,12 @@ impl Touched {
         let keys = keys.iter().map(|key| Ok(take(key, &rows, None)?));
         let mut columns = keys.collect::<Result<Vec<_>>>()?;
         for (before, after) in self.before.iter().zip(&self.after) {
-            columns.push(interleave(&[before.as_ref(), after.as_ref()], &picks)?);
+            columns.push(
+                match picks.len() == after.len() && picks.iter().all(|(side, _)| *side == 1) {
+                    true => after.clone(),
+                    false => interleave(&[before.as_ref(), after.as_ref()], &picks)?,
+                },
+            );
         }
         Batch::with_kinds(rows_of(schema, columns, kinds.len())?, kinds)
     }
@@ -101,12 +110,8 @@ fn same_values(before: &ArrayRef, after: &ArrayRef) -> Result<BooleanArray> {
     if !nested::is_nested(before.data_type()) {
         return Ok(not_distinct(before, after)?);
     }
-    let (before_ends, before_bytes) = nested::encode(before)?;
-    let (after_ends, after_bytes) = nested::encode(after)?;
-    let value = |ends: &[i32], row: usize| ends[row] as usize..ends[row + 1] as usize;
-    let same = |row: usize| {
-        before.is_valid(row) == after.is_valid(row)
-            && before_bytes[value(&before_ends, row)] == after_bytes[value(&after_ends, row)]
-    };
-    Ok((0..before.len()).map(|row| Some(same(row))).collect())
+    let order = make_comparator(before, after, SortOptions::default())?;
+    Ok((0..before.len())
+        .map(|row| Some(order(row, row).is_eq()))
+        .collect())
 }

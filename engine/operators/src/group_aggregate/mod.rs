@@ -193,9 +193,10 @@ impl<const EVERY_CHANGE: bool> KeyedOperator for GroupAggregate<EVERY_CHANGE> {
             }
             return Ok(());
         }
+        let only_grows = self.only_grows(batch.data());
         let mut changes = match EVERY_CHANGE {
             true => self.count_each(batch.data(), &mut context.state)?,
-            false => self.count(&batch, &mut context.state)?,
+            false => self.count(&batch, only_grows, &mut context.state)?,
         };
         if self.is_local() {
             let is_full = self.store.memory() > context.state.page_bytes() || self.store.is_full();
@@ -210,7 +211,7 @@ impl<const EVERY_CHANGE: bool> KeyedOperator for GroupAggregate<EVERY_CHANGE> {
         let emission = Emission {
             update_before: self.spec.emit_update_before,
             // Also what stays the same tells the operators behind that their state is needed.
-            unchanged: self.spec.state_ttl_ms > 0,
+            unchanged: self.spec.state_ttl_ms > 0 || only_grows,
         };
         context
             .out
@@ -292,8 +293,30 @@ impl<const EVERY_CHANGE: bool> GroupAggregate<EVERY_CHANGE> {
         })
     }
 
+    /// Whether each of these rows makes a collected result longer, and no previous result is emitted. It need not be built then.
+    fn only_grows(&self, rows: &RecordBatch) -> bool {
+        let declared = &self.store.plan().declared;
+        let takes_all = |call: &CallPlan| {
+            let (CallPlan::List(at)
+            | CallPlan::Multiset {
+                bag: at,
+                distinct: false,
+            }) = *call
+            else {
+                return false;
+            };
+            let values = &declared.parts.primitives[at];
+            let has_no_nulls = |column: usize| rows.column(column).logical_null_count() == 0;
+            values.filter.is_none() && !values.distinct && values.argument.is_some_and(has_no_nulls)
+        };
+        let retracts = self.spec.input_retracts
+            || self.spec.emit_update_before
+            || self.failed.diverts_errors();
+        !retracts && declared.partials.is_none() && declared.parts.calls.iter().any(takes_all)
+    }
+
     /// Counts the rows of a batch, and gives what that changed.
-    fn count(&mut self, batch: &Batch, state: &mut State<'_>) -> Result<Touched> {
+    fn count(&mut self, batch: &Batch, only_grows: bool, state: &mut State<'_>) -> Result<Touched> {
         let (rows, touched) = (
             UInt32Array::from(self.keys.first_rows.clone()),
             &self.keys.distinct,
@@ -303,7 +326,7 @@ impl<const EVERY_CHANGE: bool> GroupAggregate<EVERY_CHANGE> {
             .map(|slot| self.store.is_alive(*slot))
             .collect();
         let mut overflows = <[Overflows; 2]>::default();
-        let before = self.results(touched, &mut overflows[0])?;
+        let before = self.results(if only_grows { &[] } else { touched }, &mut overflows[0])?;
         let signs = self.signs(batch)?;
         self.store
             .count(batch.data(), signs.as_deref(), &self.keys.slots, state)?;

@@ -623,3 +623,21 @@ fn a_distinct_value_that_outlived_its_group_does_not_prevent_a_restore() {
     cluster.restart(1);
     assert_eq!(push(&mut cluster.subtasks[0], "1 5 x true 0"), ["+I 1 1"]);
 }
+
+#[test]
+fn a_collection_is_emitted_without_its_old_value_only_if_it_changes() {
+    let mut harness = open(&v1::GroupAggregate {
+        emit_update_before: false,
+        ..spec(&["COLLECT 1"], false)
+    });
+    let kinds = |rows: Vec<String>| Vec::from_iter(rows.iter().map(|row| row[..4].to_owned()));
+    assert_eq!(kinds(push(&mut harness, "1 5 a true 1")), ["+I 1"]);
+    assert_eq!(
+        kinds(push(&mut harness, "2 5 a true 1\n1 5 a true 1")),
+        ["+I 2", "+U 1"]
+    );
+    assert_eq!(
+        kinds(push(&mut harness, "1 null a true 1\n2 6 a true 1")),
+        ["+U 2"]
+    );
+}
