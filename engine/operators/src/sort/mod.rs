@@ -7,7 +7,7 @@ mod external;
 use std::collections::HashMap;
 
 use arrow::array::{BooleanArray, RecordBatch, UInt32Array};
-use arrow::compute::{filter_record_batch, not, take_record_batch};
+use arrow::compute::{concat_batches, filter_record_batch, not, take_record_batch};
 use bytes::Bytes;
 use weir_dataflow::key::KeyEncoder;
 use weir_dataflow::{Batch, Error, OpenContext, OperatorStates, Result};
@@ -19,7 +19,7 @@ use crate::input::{check_kinds, schemas};
 use crate::late::LateRows;
 use crate::rank::order::SortOrder;
 use crate::state::{BufferTable, Context, KeyedOperator, SparseBuffer, State, Table};
-use crate::window::{WindowKey, split_by_window};
+use crate::window::{WindowKey, millis, split_by_window};
 use external::ExternalSort;
 
 /// Rows that are emitted together.
@@ -40,6 +40,9 @@ pub struct Sort {
     emitted_ms: i64,
     order: SortOrder,
     waiting: SparseBuffer,
+    /// By time: the batches that have come after those in `waiting`, each with its earliest time. Most rows leave from here.
+    recent: Vec<(i64, RecordBatch)>,
+    recent_bytes: usize,
     external: Option<ExternalSort>,
     /// More rows up to this time may be due than were emitted.
     due_ms: Option<i64>,
@@ -68,10 +71,19 @@ pub(crate) fn without(rows: RecordBatch, gone: &RecordBatch) -> Result<RecordBat
     Ok(filter_record_batch(&rows, &left.collect::<BooleanArray>())?)
 }
 
+fn later_than(time_ms: i64, rows: &RecordBatch, time: usize) -> Result<BooleanArray> {
+    let times = millis(rows.column(time))?;
+    Ok(times
+        .values()
+        .iter()
+        .map(|it| Some(*it > time_ms))
+        .collect())
+}
+
 impl Sort {
     /// Emits the rows up to `until_ms`, or a page of them.
     fn fire(&mut self, until_ms: i64, context: &mut Context<'_>) -> Result<()> {
-        let mut emitted = 0;
+        let (mut taken, mut bytes) = (Vec::new(), 0);
         while let Some(key) = self.waiting.first(&mut context.state)?
             && key.0 <= until_ms
         {
@@ -79,13 +91,51 @@ impl Sort {
                 self.emitted_ms = key.0;
             }
             if let Some(rows) = self.take(key, &mut context.state)? {
-                emitted += rows.get_array_memory_size();
-                self.emit(&rows, context)?;
+                bytes += rows.get_array_memory_size();
+                taken.push(rows);
             }
-            if self.external.is_some() || emitted > context.state.page_bytes() {
+            if self.external.is_some() || bytes > context.state.page_bytes() {
                 self.due_ms = Some(until_ms);
                 break;
             }
+        }
+        self.emit(&taken, context)
+    }
+
+    fn add_recent(&mut self, rows: RecordBatch, time: usize) -> Result<()> {
+        if let Some(first_ms) = millis(rows.column(time))?.values().iter().min().copied() {
+            self.recent_bytes += rows.get_array_memory_size();
+            self.recent.push((first_ms, rows));
+        }
+        Ok(())
+    }
+
+    /// Removes the recent rows up to `until_ms`. Those of one time stay in their order.
+    fn take_recent(&mut self, until_ms: i64, time: usize) -> Result<Vec<RecordBatch>> {
+        let mut due = Vec::new();
+        for (first_ms, rows) in std::mem::take(&mut self.recent) {
+            if first_ms > until_ms {
+                self.recent.push((first_ms, rows));
+                continue;
+            }
+            self.recent_bytes -= rows.get_array_memory_size();
+            let is_later = later_than(until_ms, &rows, time)?;
+            due.push(filter_record_batch(&rows, &not(&is_later)?)?);
+            self.add_recent(filter_record_batch(&rows, &is_later)?, time)?;
+        }
+        Ok(due)
+    }
+
+    /// Moves the recent rows up to `until_ms` to `waiting`, where each time is a window of its own.
+    fn store_recent(&mut self, until_ms: i64, state: &mut State<'_>) -> Result<()> {
+        let Some(time) = self.time_column else {
+            return Ok(());
+        };
+        for rows in self.take_recent(until_ms, time)? {
+            for (key, rows) in split_by_window(&rows, (time, time))? {
+                self.waiting.add(key, rows, state)?;
+            }
+            state.fit(&mut [&mut self.waiting], self.recent_bytes)?;
         }
         Ok(())
     }
@@ -115,7 +165,11 @@ impl Sort {
         Ok(None)
     }
 
-    fn emit(&self, rows: &RecordBatch, context: &mut Context<'_>) -> Result<()> {
+    fn emit(&self, parts: &[RecordBatch], context: &mut Context<'_>) -> Result<()> {
+        let Some(first) = parts.first() else {
+            return Ok(());
+        };
+        let rows = &concat_batches(first.schema_ref(), parts)?;
         let sorted = self.sorted(rows)?;
         for from in (0..sorted.len()).step_by(EMITTED_ROWS) {
             let part = sorted.slice(from, EMITTED_ROWS.min(sorted.len() - from));
@@ -167,6 +221,8 @@ impl KeyedOperator for Sort {
             emitted_ms: context.restored_event_time(emitted_ms),
             order: SortOrder::new(input, &spec.order)?,
             waiting: SparseBuffer::new(BufferTable::new(&waiting, context)?),
+            recent: Vec::new(),
+            recent_bytes: 0,
             external: None,
             due_ms: None,
             late: LateRows::new(&context.info),
@@ -177,23 +233,45 @@ impl KeyedOperator for Sort {
         vec![&mut self.waiting]
     }
 
+    fn other_bytes(&self) -> usize {
+        self.recent_bytes
+    }
+
     fn process(&mut self, _: usize, batch: Batch, context: &mut Context<'_>) -> Result<()> {
         check_kinds(&batch, self.time_column.is_none(), "a sort")?;
         let Some(time) = self.time_column else {
             return self.add(&batch, &mut context.state);
         };
-        // Each time is a window of its own.
-        for (key, rows) in split_by_window(batch.data(), (time, time))? {
-            match key.0 <= self.emitted_ms {
-                true => self.late.all(&rows, self.emitted_ms),
-                false => self.waiting.add(key, rows, &mut context.state)?,
-            }
+        let in_time = later_than(self.emitted_ms, batch.data(), time)?;
+        self.late.except(batch.data(), &in_time, self.emitted_ms);
+        self.add_recent(filter_record_batch(batch.data(), &in_time)?, time)?;
+        if self.recent_bytes > context.state.page_bytes() {
+            self.store_recent(i64::MAX, &mut context.state)?;
         }
         Ok(())
     }
 
     fn watermark(&mut self, watermark_ms: i64, context: &mut Context<'_>) -> Result<i64> {
-        self.fire(watermark_ms, context).map(|()| watermark_ms)
+        let first = self.waiting.first(&mut context.state)?;
+        if let Some(time) = self
+            .time_column
+            .filter(|_| first.is_none_or(|key| key.0 > watermark_ms))
+        {
+            let due = self.take_recent(watermark_ms, time)?;
+            for rows in &due {
+                let times = millis(rows.column(time))?;
+                self.emitted_ms = times
+                    .values()
+                    .iter()
+                    .copied()
+                    .fold(self.emitted_ms, i64::max);
+            }
+            self.emit(&due, context)?;
+        } else {
+            self.store_recent(watermark_ms, &mut context.state)?;
+            self.fire(watermark_ms, context)?;
+        }
+        Ok(watermark_ms)
     }
 
     fn has_more(&self) -> bool {
@@ -210,7 +288,8 @@ impl KeyedOperator for Sort {
         due_ms.map_or(Ok(()), |until_ms| self.fire(until_ms, context))
     }
 
-    fn snapshot(&mut self, lists: &mut OperatorStates, _: &mut Context<'_>) -> Result<()> {
+    fn snapshot(&mut self, lists: &mut OperatorStates, context: &mut Context<'_>) -> Result<()> {
+        self.store_recent(i64::MAX, &mut context.state)?;
         let emitted = Bytes::copy_from_slice(&self.emitted_ms.to_be_bytes());
         lists.put(EMITTED_LIST, Redistribution::Union, vec![emitted]);
         Ok(())

@@ -1,4 +1,5 @@
 use arrow::datatypes::{DataType, SchemaRef};
+use proptest::prelude::*;
 use weir_dataflow::testing::{Harness, batch, schema};
 use weir_proto::v1::operator::Kind;
 
@@ -116,5 +117,31 @@ fn memory_and_restores_change_neither_rows_nor_their_order() {
         [1, 3000, 20_000]
             .into_iter()
             .for_each(|bytes| assert_eq!(run(bytes), expected));
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(60))]
+    /// Snapshots and the budget decide which rows are stored by then.
+    #[test]
+    fn by_time_stored_and_recent_rows_come_in_one_order(
+        steps in prop::collection::vec((prop::collection::vec(1i64..4, 1..6), any::<bool>()), 1..7),
+        memory_bytes in prop::sample::select(vec![1, 4000, usize::MAX]),
+    ) {
+        let mut harness = fixture(&spec(&[1], Some(1)), memory_bytes).open();
+        let mut all = Vec::new();
+        for (now, (delays, snapshots)) in (0..).zip(&steps) {
+            push(&mut harness, &lines(delays, |delay| {
+                all.push((now + delay, all.len()));
+                format!("{} {}", all.len() - 1, now + delay)
+            }));
+            if *snapshots {
+                harness.snapshot().unwrap();
+            }
+            harness.watermark((now + 1) * 1000).unwrap();
+        }
+        harness.end().unwrap();
+        all.sort_unstable();
+        prop_assert_eq!(rows(&mut harness), Vec::from_iter(all.iter().map(|(time, v)| format!("{v} {time}"))));
     }
 }
