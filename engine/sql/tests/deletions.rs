@@ -97,7 +97,7 @@ fn an_operator_that_finds_rows_by_key_needs_only_its_partition() {
 }
 
 #[test]
-fn only_a_copy_by_the_key_is_not_normalized() {
+fn a_copy_by_the_key_is_not_normalized() {
     let notes = |format: &str, columns: &str| {
         format!(
             "CREATE TABLE notes (id INT PRIMARY KEY NOT ENFORCED, {columns})
@@ -121,11 +121,50 @@ fn only_a_copy_by_the_key_is_not_normalized() {
         ("INSERT INTO copy SELECT qty, id FROM orders", true),
         ("SELECT COUNT(*) FROM orders", true),
         ("SELECT * FROM orders", true),
-        ("SELECT qty FROM orders JOIN other USING (id)", true),
     ] {
         assert_eq!(
             normalizations(script).len(),
             usize::from(is_normalized),
+            "{script}"
+        );
+    }
+}
+
+#[test]
+fn a_join_on_the_key_normalizes_its_input_itself() {
+    let by_key = "SELECT qty FROM other LEFT JOIN orders USING (id)";
+    for (script, is_own) in [
+        (by_key, true),
+        (
+            "SELECT qty FROM other JOIN orders USING (id) WHERE id > 5",
+            true,
+        ),
+        (
+            "SELECT qty FROM other JOIN orders USING (id) WHERE qty > 5",
+            false,
+        ),
+        (
+            "SELECT orders.id FROM other JOIN orders ON qty = other.id",
+            false,
+        ),
+        (
+            &format!("SET 'table.exec.state.ttl' = '1 s'; {by_key}"),
+            false,
+        ),
+        (
+            &format!("SET 'table.exec.source.cdc-events-duplicate' = 'true'; {by_key}"),
+            false,
+        ),
+    ] {
+        let mut operators = graph(script)
+            .vertices
+            .into_iter()
+            .flat_map(|vertex| vertex.chain);
+        let is_captured =
+            operators.any(|it| matches!(it.kind, Some(Kind::Join(join)) if join.right_captured));
+        assert_eq!(
+            (is_captured, normalizations(script).is_empty()),
+            (is_own, is_own),
             "{script}"
         );
     }

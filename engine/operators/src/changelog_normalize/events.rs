@@ -1,65 +1,69 @@
 //! The values that change events lack, or have in place of the stored ones.
 
+use ahash::AHashMap;
 use arrow::array::{Array, ArrayRef, RecordBatch, make_array};
 use arrow::compute::interleave;
 use arrow::datatypes::Schema;
 use weir_dataflow::{Batch, Error, Result, RowKind, placeholder};
 
-use super::{ChangelogNormalize, Now};
-use crate::state::RowId;
 use crate::window::millis;
 
-impl ChangelogNormalize {
-    /// Replaces each placeholder in a new row with the value that its key has at that point. `start` has an element per key.
-    pub(super) fn fill_placeholders(
-        &self,
-        batch: Batch,
-        old: &[RowId],
-        start: &[Now],
-    ) -> Result<Batch> {
-        let schema = batch.schema();
-        let mut columns = batch.data().columns().to_vec();
-        let found = Vec::from_iter(columns.iter().map(|column| placeholder::rows(column)));
-        if found.iter().all(Vec::is_empty) {
-            return Ok(batch);
-        }
-        let stored = self.rows.columns(old)?;
-        for (at, rows) in found.iter().enumerate() {
-            if rows.is_empty() {
-                continue;
-            }
-            let picks = self.origins(&batch, rows, start.to_vec()).ok_or_else(|| {
-                Error::Data(format!(
-                    "a change has Debezium's placeholder for the unchanged value of column '{}', but the job \
-                     has no earlier row with its key; read the table from its snapshot on, or {}",
-                    schema.field(at).name(),
-                    placeholder::ADVICE
-                ))
-            })?;
-            columns[at] = interleave(&[&stored[at], &columns[at]], &picks)?;
-        }
-        batch.with_data(RecordBatch::try_new(schema, columns)?)
+/// Replaces each placeholder in a new row with the value that its key has at that point. `None` if there are none.
+///
+/// `keys` identifies the key of each row, and `old` gives the index in `stored` of the row that this key had before the batch.
+pub(crate) fn fill_placeholders(
+    batch: &Batch,
+    keys: &[u32],
+    old: impl Fn(usize) -> Option<usize>,
+    stored: impl FnOnce() -> Result<Vec<ArrayRef>>,
+) -> Result<Option<Batch>> {
+    let schema = batch.schema();
+    let mut columns = batch.data().columns().to_vec();
+    let found = Vec::from_iter(columns.iter().map(|column| placeholder::rows(column)));
+    if found.iter().all(Vec::is_empty) {
+        return Ok(None);
     }
+    let stored = stored()?;
+    for (at, rows) in found.iter().enumerate() {
+        if rows.is_empty() {
+            continue;
+        }
+        let picks = origins(batch, keys, rows, &old).ok_or_else(|| {
+            Error::Data(format!(
+                "a change has Debezium's placeholder for the unchanged value of column '{}', but the job \
+                 has no earlier row with its key; read the table from its snapshot on, or {}",
+                schema.field(at).name(),
+                placeholder::ADVICE
+            ))
+        })?;
+        columns[at] = interleave(&[&stored[at], &columns[at]], &picks)?;
+    }
+    batch
+        .with_data(RecordBatch::try_new(schema, columns)?)
+        .map(Some)
+}
 
-    /// Where each row's value in one column comes from. `None` if that of a placeholder is unknown.
-    fn origins(
-        &self,
-        batch: &Batch,
-        placeholders: &[usize],
-        mut now: Vec<Now>,
-    ) -> Option<Vec<(usize, usize)>> {
-        let origin = |(row, group): (usize, &u32)| {
-            let value = &mut now[*group as usize];
-            match batch.kind(row) {
-                RowKind::UpdateBefore => {}
-                RowKind::Delete => *value = Now::Nothing,
-                _ if placeholders.binary_search(&row).is_ok() => return value.pick(),
-                _ => *value = Now::New(row as u32),
-            }
-            Now::New(row as u32).pick()
-        };
-        self.keys.groups.iter().enumerate().map(origin).collect()
-    }
+/// Where each row's value in one column comes from. `None` if that of a placeholder is unknown.
+fn origins(
+    batch: &Batch,
+    keys: &[u32],
+    placeholders: &[usize],
+    old: impl Fn(usize) -> Option<usize>,
+) -> Option<Vec<(usize, usize)>> {
+    let mut now = AHashMap::new();
+    let origin = |(row, key): (usize, &u32)| {
+        let value = now
+            .entry(*key)
+            .or_insert_with(|| old(row).map(|index| (0, index)));
+        match batch.kind(row) {
+            RowKind::UpdateBefore => {}
+            RowKind::Delete => *value = None,
+            _ if placeholders.binary_search(&row).is_ok() => return *value,
+            _ => *value = Some((1, row)),
+        }
+        Some((1, row))
+    };
+    keys.iter().enumerate().map(origin).collect()
 }
 
 /// The `emitted` times, in which each of `deletions` has its `own` time if that is later.

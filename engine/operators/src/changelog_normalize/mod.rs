@@ -2,7 +2,7 @@
 //!
 //! Rows that change nothing are dropped, unless state has a TTL: then they keep the state of downstream operators alive.
 
-mod events;
+pub(crate) mod events;
 
 use arrow::array::ArrayRef;
 use arrow::datatypes::SchemaRef;
@@ -111,7 +111,10 @@ impl KeyedOperator for ChangelogNormalize {
         };
         let mut now: Vec<Now> = self.keys.distinct.iter().map(before).collect();
         if self.captured {
-            batch = self.fill_placeholders(batch, &old, &now)?;
+            let groups = &self.keys.groups;
+            let index = |row: usize| Some(now[groups[row] as usize].pick()?.1);
+            let stored = || self.rows.columns(&old);
+            batch = events::fill_placeholders(&batch, groups, index, stored)?.unwrap_or(batch);
         }
         self.rows.codec().encode(batch.data(), &mut self.encoded)?;
         let changes = self.changes(&batch, &old, &mut now);

@@ -75,6 +75,7 @@ impl KeyedOperator for IntervalJoin {
             primary_key: &[],
             retracts: false,
             forwards_unknown: false,
+            is_captured: false,
         });
         let columns = [spec.left_time as usize, spec.right_time as usize];
         let rule = Interval {

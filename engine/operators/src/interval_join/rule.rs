@@ -1,6 +1,6 @@
 //! Which rows of an interval join are partners, and which are kept.
 
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 
 use weir_dataflow::{Batch, Error, Result, RowKind};
 use weir_layout::tables::preserves;
@@ -65,9 +65,14 @@ impl Rule for Interval {
         Ok(())
     }
 
-    fn accepts(&self, row: usize, last_ms: i64) -> bool {
+    fn span(&self, rows: Range<usize>) -> Option<RangeInclusive<i64>> {
         let width_ms = self.reach_ms[0].saturating_add(self.reach_ms[1]);
-        self.times[row].is_some_and(|time| last_ms >= time && last_ms <= time + width_ms)
+        let times = self.times[rows].iter().flatten();
+        let last_ms = times
+            .clone()
+            .max()
+            .map_or(i64::MIN, |time| time.saturating_add(width_ms));
+        Some(*times.min().unwrap_or(&i64::MAX)..=last_ms)
     }
 
     fn apply(

@@ -110,6 +110,19 @@ fn all_partners_may_be_earlier() {
 }
 
 #[test]
+fn a_batch_meets_its_partners_among_many_rows_of_one_key() {
+    for memory in [MEMORY, 3000, 0] {
+        let waiting = format!("R:{}", lines(0..60, |second| format!("1 x {second}")));
+        let seen = run(
+            &fixture(JoinKind::Inner, 0, 0, memory),
+            &[&waiting, "L:1 a 58; 1 b 59", "L:1 c 10; 1 d 50"],
+        );
+        assert_eq!(seen[1], ["1 a 58 1 x 58", "1 b 59 1 x 59"]);
+        assert_eq!(seen[2], ["1 c 10 1 x 10", "1 d 50 1 x 50"]);
+    }
+}
+
+#[test]
 fn windows_behind_it_see_no_late_row() {
     let mut harness = fixture(JoinKind::Left, -5, 2, MEMORY).open();
     assert_eq!(harness.watermark(20_000).unwrap(), 15_000);

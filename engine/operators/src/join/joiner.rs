@@ -3,7 +3,7 @@
 //! A batch is processed in chunks whose partners fit into the cache together; normally it is one chunk. A single row whose partners
 //! do not fit meets them page by page. Rows are always joined in their order, and are stored when their chunk is complete.
 
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 
 use arrow::datatypes::SchemaRef;
 use weir_dataflow::key::EncodedKeys;
@@ -29,9 +29,9 @@ pub trait Rule {
         Ok(())
     }
 
-    /// Whether a row can pair with an entry that was last touched at this time.
-    fn accepts(&self, _row: usize, _touched_ms: i64) -> bool {
-        true
+    /// The times of the entries that these rows of the chunk can pair with. `None` if the join ignores time.
+    fn span(&self, _rows: Range<usize>) -> Option<RangeInclusive<i64>> {
+        None
     }
 
     /// Adds the effect of some pairs to `changes`, and to the match counts. The rows `finished` have no pairs after these.
@@ -54,6 +54,8 @@ pub struct Input<'a> {
     pub retracts: bool,
     /// Whether the retraction of an unknown primary key is joined.
     pub forwards_unknown: bool,
+    /// See [`v1::Join::left_captured`].
+    pub is_captured: bool,
 }
 
 /// See the module.
@@ -182,7 +184,8 @@ impl<R: Rule> Joiner<R> {
         }
         chunk.matches = vec![0; chunk.slots.len()];
         self.rule.start(&chunk)?;
-        let stopped = self.store.load(|it| it != input, &chunk.slots, state)?;
+        let (store, span) = (&mut self.store, self.rule.span(0..chunk.slots.len()));
+        let stopped = store.load_span(|it| it != input, &chunk.slots, span, state)?;
         if let Some(slot) = stopped.filter(|_| rows > 1) {
             let before = chunk.slots.iter().take_while(|it| **it != slot).count();
             self.chunk_rows = before.clamp(1, rows / 2);
@@ -232,7 +235,7 @@ impl<R: Rule> Joiner<R> {
     fn join_part(&mut self, chunk: &mut Chunk) -> Result<Option<Batch>> {
         let (rule, store, pairs) = (&self.rule, &mut self.store, &mut self.pairs);
         if self.changes.is_empty() {
-            pairs.find(chunk, &mut store.sides, |row, at| rule.accepts(row, at));
+            pairs.find(chunk, &mut store.sides, |row| rule.span(row..row + 1));
             if let Some(condition) = &self.condition {
                 pairs.test(condition, chunk, &store.sides)?;
             }

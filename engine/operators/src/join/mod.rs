@@ -35,6 +35,7 @@ fn inputs(spec: &v1::Join, now_ms: i64) -> [Input<'_>; 2] {
         primary_key: [&spec.left_primary_key, &spec.right_primary_key][input],
         retracts: [spec.left_retracts, spec.right_retracts][input],
         forwards_unknown: [spec.left_forwards_unknown, spec.right_forwards_unknown][input],
+        is_captured: [spec.left_captured, spec.right_captured][input],
     })
 }
 

@@ -2,6 +2,7 @@
 //!
 //! A row replaces the stored row with its key. If the input is a changelog, the stored row is retracted first, and a retraction stands for the
 //! stored row whatever its other columns are. If the input is append-only, earlier results remain, as in Flink.
+//! Change events need little more to be normalized: a `-U` means nothing, and a row can repeat the stored one or refer to its values.
 //!
 //! The index is in memory only, and is rebuilt from the stored rows.
 
@@ -14,7 +15,8 @@ use weir_dataflow::{Batch, Result, RowKind};
 use weir_layout::tables::Columns;
 
 use super::joiner::Input;
-use super::probe::Chunk;
+use super::probe::{Chunk, decode};
+use crate::changelog_normalize::events::fill_placeholders;
 use crate::input::indexes;
 use crate::state::{JoinTable, NONE, Side, State, rows_of};
 
@@ -24,6 +26,7 @@ pub struct PrimaryKey {
     schema: SchemaRef,
     retracts: bool,
     forwards_unknown: bool,
+    is_captured: bool,
     /// For each row of the current chunk; [`NONE`] if it is not stored.
     ids: Vec<u32>,
 }
@@ -48,6 +51,7 @@ impl PrimaryKey {
             retracts: input.retracts,
             // The row may have expired here, but its results have not.
             forwards_unknown: input.forwards_unknown || input.ttl.is_some(),
+            is_captured: input.is_captured,
             ids: Vec::new(),
         }))
     }
@@ -56,6 +60,16 @@ impl PrimaryKey {
     pub fn resolve(&mut self, chunk: &mut Chunk, side: &Side, null_keys: &[usize]) -> Result<()> {
         if !self.retracts {
             return Ok(());
+        }
+        if self.is_captured {
+            let entry = |id: &u32| stored(side, *id, chunk.now_ms).next();
+            let old = |row: usize| entry(&self.ids[row]).map(|_| row);
+            let columns = || decode(side, self.ids.iter().map(|id| entry(id).unwrap_or(NONE)));
+            if let Some(filled) = fill_placeholders(&chunk.batch, &self.ids, old, columns)? {
+                side.encoder
+                    .encode_into(filled.data(), &mut chunk.encoded)?;
+                chunk.batch = filled;
+            }
         }
         let (batch, rows) = (&chunk.batch, &chunk.encoded);
         let changes = self.changes(chunk, side, null_keys);
@@ -93,18 +107,35 @@ impl PrimaryKey {
                 continue;
             }
             let comes = !kind.is_retraction();
+            let has_row = || {
+                current.get(id).map_or_else(
+                    || stored(side, *id, now_ms).next().is_some(),
+                    Option::is_some,
+                )
+            };
+            if self.is_captured && kind == RowKind::UpdateBefore && has_row() {
+                continue;
+            }
             let retraction = if comes { RowKind::UpdateBefore } else { kind };
             match current.insert(*id, comes.then_some(row)) {
                 Some(earlier) => changes.extend(earlier.map(|it| change(retraction, rows.get(it)))),
                 None => {
-                    let stored = side.by_primary_key.entries(*id);
-                    for entry in stored.filter(|entry| !side.is_expired(*entry, now_ms)) {
+                    for entry in stored(side, *id, now_ms) {
                         let copies = 0..side.count(entry);
                         changes.extend(copies.map(|_| change(retraction, side.row(entry))));
                     }
                 }
             }
             match (comes, changes.len() > first) {
+                (true, true)
+                    if self.is_captured
+                        && matches!(&changes[first..], [old] if old.bytes == rows.get(row)) =>
+                {
+                    changes.truncate(first);
+                }
+                (true, false) if self.is_captured => {
+                    changes.push(change(RowKind::Insert, rows.get(row)))
+                }
                 (true, true) => changes.push(change(RowKind::UpdateAfter, rows.get(row))),
                 (true, false) => changes.push(change(kind, rows.get(row))),
                 (false, false)
@@ -189,6 +220,12 @@ impl PrimaryKey {
         }
         Ok(())
     }
+}
+
+/// The entries that have the rows of an ID.
+fn stored(side: &Side, id: u32, now_ms: i64) -> impl Iterator<Item = u32> {
+    let entries = side.by_primary_key.entries(id);
+    entries.filter(move |entry| side.count(*entry) > 0 && !side.is_expired(*entry, now_ms))
 }
 
 /// A row of the resolved batch.

@@ -1,6 +1,6 @@
 //! The pairs that rows of one input make with the stored rows of the others: found by join key, tested by the rest of the condition.
 
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, NullArray, UInt32Array};
@@ -109,12 +109,12 @@ impl Pairs {
         }
     }
 
-    /// Replaces the pairs by the next ones. `accepts` decides by the row and the time of the entry's last touch.
+    /// Replaces the pairs by the next ones. `span` gives the times of a row's partners, if these are limited.
     pub fn find(
         &mut self,
         chunk: &Chunk,
         sides: &mut [Side],
-        accepts: impl Fn(usize, i64) -> bool,
+        span: impl Fn(usize) -> Option<RangeInclusive<i64>>,
     ) {
         self.members.iter_mut().for_each(Vec::clear);
         let mut room = PART_BYTES;
@@ -123,7 +123,7 @@ impl Pairs {
             if room == 0 && (self.is_within_row || chunk.batch.kind(row) != RowKind::UpdateAfter) {
                 return;
             }
-            self.is_within_row = self.is_within_row || self.start_row(chunk, row, sides, &accepts);
+            self.is_within_row = self.is_within_row || self.start_row(chunk, row, sides, &span);
             while self.is_within_row {
                 self.is_within_row = self.push_next();
                 room = room.saturating_sub(self.cost(self.members[0].len() - 1, chunk, sides));
@@ -141,7 +141,7 @@ impl Pairs {
         chunk: &Chunk,
         row: usize,
         sides: &mut [Side],
-        accepts: impl Fn(usize, i64) -> bool,
+        span: impl Fn(usize) -> Option<RangeInclusive<i64>>,
     ) -> bool {
         let mut inputs = self.candidates.iter_mut().zip(sides).enumerate();
         chunk.slots[row] != NONE
@@ -151,11 +151,11 @@ impl Pairs {
                     candidates.push(row as u32);
                     return true;
                 }
-                side.of_key(chunk.slots[row], chunk.now_ms, |entry, touched_ms| {
-                    if accepts(row, touched_ms) {
-                        candidates.push(entry);
-                    }
-                });
+                let (slot, now_ms) = (chunk.slots[row], chunk.now_ms);
+                match span(row) {
+                    Some(span) => side.of_span(slot, now_ms, &span, candidates),
+                    None => side.of_key(slot, now_ms, |entry, _| candidates.push(entry)),
+                }
                 !candidates.is_empty()
             })
     }

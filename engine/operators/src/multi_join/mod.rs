@@ -37,6 +37,7 @@ impl KeyedOperator for MultiJoin {
             primary_key: &input.primary_key,
             retracts: input.retracts,
             forwards_unknown: input.forwards_unknown,
+            is_captured: false,
         });
         let inputs = inputs.collect::<Vec<_>>();
         let rule = Regular {

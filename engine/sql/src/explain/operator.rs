@@ -216,7 +216,10 @@ fn join_keys(spec: &v1::Join, left: &Columns, right: &Columns) -> Attributes {
 }
 
 fn join(spec: &v1::Join, left: &Columns, right: &Columns) -> Attributes {
-    join_keys(spec, left, right).optional("where", text_of(&spec.condition))
+    join_keys(spec, left, right)
+        .optional("where", text_of(&spec.condition))
+        .flag("normalizesLeft", spec.left_captured)
+        .flag("normalizesRight", spec.right_captured)
 }
 
 fn lookup_join(spec: &v1::LookupJoin, input: &Columns) -> Attributes {

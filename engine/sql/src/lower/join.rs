@@ -8,7 +8,9 @@ use super::identity::meaning;
 use super::{Lowering, encode, exchange, holds_output, time_zone};
 use crate::error::Result;
 use crate::rel::operator::{Input, Node};
-use crate::rel::{Column, Join, JoinShape, Rel, Unnest, determinism, keys, python};
+use crate::rel::{
+    Column, Join, JoinShape, KeyedChanges, Rel, RelOp, RelRef, Unnest, determinism, keys, python,
+};
 
 impl Lowering<'_> {
     /// The operator of a join.
@@ -27,8 +29,9 @@ impl Lowering<'_> {
         if let JoinShape::Lookup(settings) = &join.shape {
             return self.lookup_join(rel, join, settings);
         }
-        let left = self.lower(&join.left)?;
-        let right = self.lower(&join.right)?;
+        let [left_events, right_events] = [0, 1].map(|input| self.own_events(join, input));
+        let left = self.lower(left_events.unwrap_or(&join.left))?;
+        let right = self.lower(right_events.unwrap_or(&join.right))?;
         let both: Vec<Column> = join
             .left
             .columns
@@ -111,6 +114,8 @@ impl Lowering<'_> {
                     right_forwards_unknown: by_right
                         && join.right.updating
                         && !right_key.is_empty(),
+                    left_captured: left_events.is_some(),
+                    right_captured: right_events.is_some(),
                     left_retracts: join.left.updating,
                     right_retracts: join.right.updating,
                     left_ttl_ms: join.state_ttl_ms[0].unwrap_or(self.state_ttl_ms()),
@@ -136,6 +141,35 @@ impl Lowering<'_> {
         let mut inputs: Vec<Input> = exchange(&left, 0, &by[0]);
         inputs.extend(exchange(&right, 1, &by[1]));
         Ok(self.keyed(rel, kind, name, meaning, inputs))
+    }
+
+    /// The change events of an input, if the join stores the latest row of each key just as their normalization would.
+    /// That requires a join key that an update cannot change, and that a deletion has.
+    fn own_events<'a>(&self, join: &'a Join, input: usize) -> Option<&'a RelRef> {
+        let (rel, join_key) = [
+            (&join.left, &join.left_keys),
+            (&join.right, &join.right_keys),
+        ][input];
+        let RelOp::ChangelogNormalize {
+            input: events,
+            key,
+            changes: KeyedChanges::Events,
+        } = &rel.op
+        else {
+            return None;
+        };
+        let expires = self
+            .state_ttl_ms()
+            .max(join.state_ttl_ms[input].unwrap_or(0))
+            > 0;
+        // The deletion of an unknown row may be forwarded, with NULLs.
+        let mut others = (0..rel.columns.len()).filter(|column| !key.contains(column));
+        (join.shape == JoinShape::Regular
+            && !self.settings.batch
+            && !expires
+            && join_key.iter().all(|column| key.contains(column))
+            && others.all(|column| rel.columns[column].field.nullable))
+        .then_some(events)
     }
 
     /// The columns by which a join replaces and removes the stored rows of an input. Empty in batch jobs, where Flink joins

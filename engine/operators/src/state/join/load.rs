@@ -1,5 +1,7 @@
 //! Reads the rows of join keys from the backend, without exceeding the memory budget.
 
+use std::ops::RangeInclusive;
+
 use weir_dataflow::key::EncodedKeys;
 use weir_dataflow::{Error, Result};
 
@@ -48,11 +50,29 @@ impl JoinTable {
         slots: &[u32],
         state: &mut State<'_>,
     ) -> Result<Option<u32>> {
+        self.load_span(inputs, slots, None, state)
+    }
+
+    /// As [`Self::load`]. Once half of the room is used, it leaves out the rows whose time is outside `span`.
+    pub fn load_span(
+        &mut self,
+        inputs: impl Fn(usize) -> bool,
+        slots: &[u32],
+        span: Option<RangeInclusive<i64>>,
+        state: &mut State<'_>,
+    ) -> Result<Option<u32>> {
         let quarter = state.budget() / 4;
         let free = (3 * quarter).saturating_sub(self.memory());
         let (mut room, mut stopped) = (free.max(quarter).max(PAGE_BYTES), None);
+        let (half, mut has_skipped) = (room / 2, false);
         for input in (0..self.sides.len()).filter(|input| inputs(*input)) {
             let scanned = self.scan(input, slots, state, |side, slot, suffix, value| {
+                if let Some(span) = span.as_ref().filter(|_| room < half)
+                    && !span.contains(&super::entry::decode(side.spec, suffix, value)?.touched_ms)
+                {
+                    has_skipped = true;
+                    return Ok(());
+                }
                 room = room.saturating_sub(suffix.len() + value.len() + ENTRY_BYTES);
                 if room == 0 {
                     // Only an error ends a scan early.
@@ -61,8 +81,8 @@ impl JoinTable {
                 }
                 side.load(slot, suffix, value)
             });
+            self.is_partial |= has_skipped || stopped.is_some();
             if stopped.is_some() {
-                self.is_partial = true;
                 break;
             }
             scanned?;

@@ -4,6 +4,10 @@
 //! rows matters, has an entry for each different row with its count; an insert-only one has an entry a row, told apart by a sequence
 //! number, and no index to look rows up.
 
+use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
+
+use ahash::AHashMap;
 use weir_dataflow::key::KeyEncoder;
 use weir_dataflow::{Result, StateTable};
 use weir_layout::tables::JoinFormat;
@@ -19,6 +23,8 @@ use crate::state::{DirtySet, KeyFilter, Ttl};
 pub const NONE: u32 = u32::MAX;
 /// In `next`: the entry is in no list.
 const UNLINKED: u32 = u32::MAX - 1;
+/// A longer list is not searched for a span of time, but sorted.
+const MOST_UNSORTED: usize = if cfg!(test) { 2 } else { 32 };
 
 /// See the module.
 pub struct Side {
@@ -45,6 +51,9 @@ pub struct Side {
     pub(super) stored: Vec<bool>,
     /// By slot of the join key: its newest entry.
     heads: Vec<u32>,
+    /// By slot: the times and entries that [`Self::of_span`] has taken out of a long list.
+    by_time: AHashMap<u32, BTreeSet<(i64, u32)>>,
+    sorted_entries: usize,
     /// By slot: what the state has of the key is in memory.
     pub(super) loaded: Vec<bool>,
     pub(super) dirty: DirtySet,
@@ -101,6 +110,8 @@ impl Side {
             next: Vec::new(),
             stored: Vec::new(),
             heads: Vec::new(),
+            by_time: AHashMap::new(),
+            sorted_entries: 0,
             loaded: Vec::new(),
             dirty: DirtySet::default(),
             complete: true,
@@ -238,6 +249,36 @@ impl Side {
                 before = at;
             }
             at = next;
+        }
+    }
+
+    /// Fills the empty `found` with a join key's entries in a span of time. It replaces [`Self::of_key`] for an insert-only input
+    /// whose times never change.
+    pub fn of_span(
+        &mut self,
+        slot: u32,
+        now_ms: i64,
+        span: &RangeInclusive<i64>,
+        found: &mut Vec<u32>,
+    ) {
+        self.of_key(slot, now_ms, |entry, _| found.push(entry));
+        if found.len() <= MOST_UNSORTED && !self.by_time.contains_key(&slot) {
+            return found.retain(|entry| span.contains(&self.touched_ms(*entry)));
+        }
+        self.heads[slot as usize] = NONE;
+        self.sorted_entries += found.len();
+        for entry in found.drain(..) {
+            let time_ms = self.touched_ms(entry);
+            self.by_time
+                .entry(slot)
+                .or_default()
+                .insert((time_ms, entry));
+        }
+        if !span.is_empty() {
+            let within = self.by_time[&slot].range((*span.start(), 0)..=(*span.end(), NONE));
+            found.extend(within.rev().map(|(_, entry)| *entry));
+            self.reads += found.len();
+            found.retain(|entry| self.count(*entry) > 0 && !self.is_expired(*entry, now_ms));
         }
     }
 
@@ -414,6 +455,7 @@ impl Side {
                 + self.heads.capacity())
                 * 4
             + self.sequences.capacity() * 8
+            + self.sorted_entries * 32
             + self.ttl.as_ref().map_or(0, Ttl::memory)
             + self.stored.capacity()
             + self.duplicates.capacity()
@@ -426,5 +468,40 @@ impl Side {
     /// Can't grow much more.
     pub(super) fn is_full(&self) -> bool {
         self.by_primary_key.is_full() || self.len() > 3 << 30
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use arrow::datatypes::DataType;
+    use weir_dataflow::testing::schema;
+
+    use super::*;
+
+    #[test]
+    fn a_span_of_time_is_found_without_a_look_at_the_other_rows() {
+        const ROWS: i64 = 1000;
+        let format = JoinFormat {
+            counted: false,
+            by_primary_key: false,
+            tracks_matches: false,
+            time_index: None,
+        };
+        let encoder = KeyEncoder::new(&schema(&[("v", DataType::Binary)]), &[0]).unwrap();
+        let mut side = Side::new(
+            format,
+            (StateTable(0), None),
+            encoder,
+            Some(Ttl::event_time()),
+        );
+        side.grow(1);
+        for time_ms in 0..ROWS {
+            let (entry, is_new) = side.entry_of(0, &[]);
+            side.add(entry, is_new, 0, time_ms);
+            let mut found = Vec::new();
+            side.of_span(0, 0, &(time_ms / 2..=time_ms / 2), &mut found);
+            assert_eq!(found, [entry / 2]);
+        }
+        assert!(side.reads <= 3 * ROWS as usize, "{}", side.reads);
     }
 }
