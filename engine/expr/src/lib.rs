@@ -29,7 +29,7 @@ pub use error::{ExprError, Result};
 pub use exec::risks::{Risk, RiskyCall, risky_calls};
 pub use exec::{can_fail, can_only_overflow, is_volatile};
 pub use filter::filter_rows;
-pub use size::bytes as column_bytes;
+pub use size::{bytes as column_bytes, row_bytes};
 pub use value::pattern_mistakes::PatternError;
 pub use value::zone::Zone;
 

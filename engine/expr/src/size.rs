@@ -6,6 +6,7 @@
 //! thread because DataFusion passes no context between nodes.
 
 use std::cell::Cell;
+use std::ops::Range;
 
 use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::datatypes::DataType;
@@ -80,30 +81,47 @@ pub(crate) fn varies(data_type: &DataType) -> bool {
 
 /// The bytes of an array's own rows, without what a slice shares with its parent.
 pub fn bytes(array: &dyn Array) -> usize {
-    let span = |offsets: &[i32]| match offsets {
-        [first, .., last] => (*first as usize, (last - first) as usize),
-        _ => (0, 0),
-    };
+    bytes_of(array, 0..array.len())
+}
+
+/// The bytes of each of the `rows` rows of some columns.
+pub fn row_bytes(columns: &[ArrayRef], rows: usize) -> Vec<usize> {
+    let fixed = columns.iter().filter(|column| !varies(column.data_type()));
+    let mut sizes = vec![fixed.map(|column| bytes_of(column, 0..1)).sum(); rows];
+    for column in columns.iter().filter(|column| varies(column.data_type())) {
+        if let Some(strings) = column.as_string_opt::<i32>() {
+            for (size, length) in sizes.iter_mut().zip(strings.offsets().lengths()) {
+                *size += size_of::<i32>() + length;
+            }
+        } else {
+            for (row, size) in sizes.iter_mut().enumerate() {
+                *size += bytes_of(column, row..row + 1);
+            }
+        }
+    }
+    sizes
+}
+
+fn bytes_of(array: &dyn Array, rows: Range<usize>) -> usize {
+    let span = |offsets: &[i32]| offsets[rows.start] as usize..offsets[rows.end] as usize;
     let contents = match array.data_type() {
-        DataType::Utf8 => span(array.as_string::<i32>().value_offsets()).1,
-        DataType::Binary => span(array.as_binary::<i32>().value_offsets()).1,
+        DataType::Utf8 => span(array.as_string::<i32>().value_offsets()).len(),
+        DataType::Binary => span(array.as_binary::<i32>().value_offsets()).len(),
         DataType::List(_) => {
             let list = array.as_list::<i32>();
-            let (first, count) = span(list.value_offsets());
-            bytes(&list.values().slice(first, count))
+            bytes_of(list.values(), span(list.value_offsets()))
         }
         DataType::Map(..) => {
             let map = array.as_map();
-            let (first, count) = span(map.value_offsets());
-            bytes(&map.entries().slice(first, count))
+            bytes_of(map.entries(), span(map.value_offsets()))
         }
         DataType::Struct(_) => {
             let fields = array.as_struct().columns().iter();
-            return fields.map(|field| bytes(field)).sum();
+            return fields.map(|field| bytes_of(field, rows.clone())).sum();
         }
-        fixed => return fixed.primitive_width().unwrap_or(1) * array.len(),
+        fixed => return fixed.primitive_width().unwrap_or(1) * rows.len(),
     };
-    contents + size_of::<i32>() * array.len()
+    contents + size_of::<i32>() * rows.len()
 }
 
 /// Counts `rows` copies of a constant.

@@ -8,7 +8,6 @@ mod accumulator;
 mod backlog;
 mod codec;
 mod conform;
-mod every_change;
 mod failed_rows;
 #[cfg(test)]
 mod held_output_tests;
@@ -16,6 +15,8 @@ mod input;
 mod key_changes;
 mod key_table;
 mod late;
+mod page;
+mod paging;
 mod postponed;
 mod progress;
 mod state;
@@ -66,7 +67,7 @@ pub use weir_expr::functions::set_query_time;
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
 
-use state::{Keyed, KeyedOperator};
+use state::{Keyed, KeyedOperator, Paging};
 
 /// Builds any operator but those that need a connector: [`source::SourceOperator`], [`sink::SinkOperator`] and [`lookup_join::LookupJoinOperator`].
 ///
@@ -74,54 +75,60 @@ use state::{Keyed, KeyedOperator};
 /// If the description can't be carried out: a kind that this version does not know, a column that the input does not have.
 /// Expressions are decoded when the operator is opened, where the schemas are known.
 pub fn create(operator: &v1::Operator) -> Result<Box<dyn Operator>> {
-    match operator.every_change {
-        true => every_change::create(operator),
-        false => create_merging(operator),
-    }
+    create_keyed(operator).unwrap_or_else(|| create_stateless(operator))
 }
 
 /// Whether [`create`] builds an operator with keyed state.
 pub fn is_keyed(operator: &v1::Operator) -> bool {
-    operator.kind.as_ref().and_then(create_keyed).is_some()
+    create_keyed(operator).is_some()
 }
 
-fn create_keyed(kind: &Kind) -> Option<Result<Box<dyn Operator>>> {
-    fn keyed<O: KeyedOperator>(spec: &O::Spec) -> Result<Box<dyn Operator>> {
-        Ok(Box::new(Keyed::<O>::new(spec)?))
+fn create_keyed(operator: &v1::Operator) -> Option<Result<Box<dyn Operator>>> {
+    fn keyed<O: KeyedOperator>(spec: &O::Spec, paging: Paging) -> Result<Box<dyn Operator>> {
+        Ok(Box::new(Keyed::<O>::new(spec)?.with_paging(paging)))
     }
+    let kind = operator.kind.as_ref()?;
+    let paging = paging::of(kind, operator.every_change);
     Some(match kind {
-        Kind::ChangelogNormalize(spec) => keyed::<changelog_normalize::ChangelogNormalize>(spec),
-        Kind::Deduplicate(spec) => keyed::<deduplicate::Deduplicate>(spec),
-        Kind::GroupAggregate(spec) => keyed::<group_aggregate::GroupAggregate>(spec),
-        Kind::IntervalJoin(spec) => keyed::<interval_join::IntervalJoin>(spec),
-        Kind::Join(spec) => keyed::<join::Join>(spec),
-        Kind::MatchRecognize(spec) => keyed::<match_recognize::MatchRecognize>(spec),
-        Kind::MultiJoin(spec) => keyed::<multi_join::MultiJoin>(spec),
-        Kind::OverAggregate(spec) if spec.batch.is_some() => keyed::<batch_over::BatchOver>(spec),
-        Kind::OverAggregate(spec) if spec.order.is_some() => keyed::<sorted_over::SortedOver>(spec),
-        Kind::OverAggregate(spec) => keyed::<over::Over>(spec),
-        Kind::Rank(spec) => keyed::<rank::Rank>(spec),
-        Kind::SinkGate(spec) => keyed::<sink_gate::SinkGate>(spec),
-        Kind::Sort(spec) => keyed::<sort::Sort>(spec),
-        Kind::TemporalJoin(spec) => keyed::<temporal_join::TemporalJoin>(spec),
+        Kind::ChangelogNormalize(spec) => {
+            keyed::<changelog_normalize::ChangelogNormalize>(spec, paging)
+        }
+        Kind::Deduplicate(spec) => keyed::<deduplicate::Deduplicate>(spec, paging),
+        Kind::GroupAggregate(spec)
+            if operator.every_change && paging::has_running_results(spec) =>
+        {
+            keyed::<group_aggregate::GroupAggregate<true>>(spec, paging)
+        }
+        Kind::GroupAggregate(spec) => keyed::<group_aggregate::GroupAggregate>(spec, paging),
+        Kind::IntervalJoin(spec) => keyed::<interval_join::IntervalJoin>(spec, paging),
+        Kind::Join(spec) => keyed::<join::Join>(spec, paging),
+        Kind::MatchRecognize(spec) => keyed::<match_recognize::MatchRecognize>(spec, paging),
+        Kind::MultiJoin(spec) => keyed::<multi_join::MultiJoin>(spec, paging),
+        Kind::OverAggregate(spec) if spec.batch.is_some() => {
+            keyed::<batch_over::BatchOver>(spec, paging)
+        }
+        Kind::OverAggregate(spec) if spec.order.is_some() => {
+            keyed::<sorted_over::SortedOver>(spec, paging)
+        }
+        Kind::OverAggregate(spec) => keyed::<over::Over>(spec, paging),
+        Kind::Rank(spec) => keyed::<rank::Rank>(spec, paging),
+        Kind::SinkGate(spec) => keyed::<sink_gate::SinkGate>(spec, paging),
+        Kind::Sort(spec) => keyed::<sort::Sort>(spec, paging),
+        Kind::TemporalJoin(spec) => keyed::<temporal_join::TemporalJoin>(spec, paging),
         Kind::WindowAggregate(spec) if session_aggregate::is_session(spec) => {
-            keyed::<session_aggregate::SessionAggregate>(spec)
+            keyed::<session_aggregate::SessionAggregate>(spec, paging)
         }
         Kind::WindowAggregate(spec) if spec.firing.is_some() => {
-            keyed::<window_aggregate::Firing>(spec)
+            keyed::<window_aggregate::Firing>(spec, paging)
         }
-        Kind::WindowAggregate(spec) => keyed::<window_aggregate::WindowAggregate>(spec),
-        Kind::WindowJoin(spec) => keyed::<window_join::WindowJoin>(spec),
-        Kind::WindowRank(spec) => keyed::<window_rank::WindowRank>(spec),
+        Kind::WindowAggregate(spec) => keyed::<window_aggregate::WindowAggregate>(spec, paging),
+        Kind::WindowJoin(spec) => keyed::<window_join::WindowJoin>(spec, paging),
+        Kind::WindowRank(spec) => keyed::<window_rank::WindowRank>(spec, paging),
         _ => return None,
     })
 }
 
-/// Builds an operator that may merge the changes of a key within one batch.
-fn create_merging(operator: &v1::Operator) -> Result<Box<dyn Operator>> {
-    if let Some(keyed) = operator.kind.as_ref().and_then(create_keyed) {
-        return keyed;
-    }
+fn create_stateless(operator: &v1::Operator) -> Result<Box<dyn Operator>> {
     match &operator.kind {
         Some(Kind::Calc(spec)) => Ok(Box::new(calc::CalcOperator::new(spec.clone()))),
         Some(Kind::WindowAssign(spec)) => {

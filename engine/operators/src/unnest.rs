@@ -12,20 +12,18 @@ use arrow::buffer::{NullBuffer, OffsetBuffer};
 use arrow::compute::{nullif, take};
 use arrow::datatypes::{DataType, Int32Type, SchemaRef};
 use datafusion_physical_expr::PhysicalExpr;
-use weir_common::limits::BATCH_ROWS;
 use weir_dataflow::key::KeyEncoder;
 use weir_dataflow::{
     Batch, Context, Error, KeyedState, OpenContext, Operator, OperatorStates, Result,
 };
+use weir_expr::row_bytes;
 use weir_proto::v1;
 
-use crate::backlog::{Backlog, Producer, column_bytes, emit_backlog};
+use crate::backlog::{Backlog, Producer, emit_backlog};
 use crate::calc::decode;
 use crate::failed_rows::FailedRows;
+use crate::page::Page;
 use crate::state::rows_of;
-
-/// An output batch ends when the copied values reach this size.
-const PART_BYTES: usize = 16 << 20;
 
 const UNKNOWN_NULL_ROW: &str = "UNNEST cannot retract an element that is a NULL ROW: the job's plan or state is from Weir 0.3.0 or \
     earlier, which may have skipped that element; plan the script again, and run a backfill or start without state";
@@ -41,6 +39,7 @@ struct Unnest {
     output: SchemaRef,
     condition: Option<Arc<dyn PhysicalExpr>>,
     failed: FailedRows,
+    page: Page,
 }
 
 /// When an input row is followed by a row with NULL for the element.
@@ -69,9 +68,9 @@ struct Input {
     collections: Collections,
     /// The columns that hold the elements.
     sources: Vec<ArrayRef>,
-    /// The input columns that are copied, and an upper bound for their size in any one row.
-    copied: Vec<ArrayRef>,
-    copied_bytes: usize,
+    /// The size of the copied columns in each row, and that of each element.
+    row_sizes: Vec<usize>,
+    element_sizes: Vec<usize>,
     row: usize,
     /// Within the row: the element, its copies so far, and all output rows so far.
     element: usize,
@@ -88,19 +87,13 @@ struct Elements {
     rows: Vec<u32>,
     places: Vec<Option<u32>>,
     numbers: Vec<Option<i32>>,
-    bytes: usize,
 }
 
 impl Elements {
-    fn is_full(&self) -> bool {
-        self.rows.len() >= BATCH_ROWS || self.bytes >= PART_BYTES
-    }
-
-    fn push(&mut self, row: usize, element: Option<(usize, i32)>, bytes: usize) {
+    fn push(&mut self, row: usize, element: Option<(usize, i32)>) {
         self.rows.push(row as u32);
         self.places.push(element.map(|(place, _)| place as u32));
         self.numbers.push(element.map(|(_, number)| number));
-        self.bytes += bytes;
     }
 }
 
@@ -130,37 +123,25 @@ impl Input {
         }
     }
 
-    /// The size of one copy of the current row. Measuring is skipped where the result cannot matter.
-    fn row_bytes(&self, elements: usize) -> usize {
-        let is_plain = matches!(self.collections, Collections::Plain(_));
-        match is_plain && self.copied_bytes.saturating_mul(elements) <= PART_BYTES {
-            true => 0,
-            false => bytes_at(&self.copied, self.row),
-        }
-    }
-
     /// Adds output rows of the current row; returns whether they were its last.
-    fn fill(&mut self, padding: Padding, out: &mut Elements) -> bool {
+    fn fill(&mut self, padding: Padding, page: &mut Page, out: &mut Elements) -> bool {
         let places = self.places(self.row);
-        let row_bytes = self.row_bytes(places.len());
+        let row_bytes = self.row_sizes[self.row];
         for place in places.skip(self.element) {
             let count = self.count(place);
-            let bytes = match count {
-                ..=1 => row_bytes,
-                _ => row_bytes + bytes_at(&self.sources, place),
-            };
+            let bytes = row_bytes + self.element_sizes.get(place).unwrap_or(&0);
             while self.copies < count {
-                if out.is_full() {
+                if !page.admit(bytes) {
                     return false;
                 }
                 (self.copies, self.number) = (self.copies + 1, self.number.wrapping_add(1));
-                out.push(self.row, Some((place, self.number)), bytes);
+                out.push(self.row, Some((place, self.number)));
                 self.has_element = true;
             }
             (self.element, self.copies) = (self.element + 1, 0);
         }
         if padding == Padding::Always || (padding == Padding::IfEmpty && !self.has_element) {
-            out.push(self.row, None, row_bytes);
+            out.push(self.row, None);
         }
         true
     }
@@ -188,11 +169,6 @@ fn net_copies(batch: &Batch, column: usize, counts: &Int64Array) -> Result<Int64
     Ok(net.into())
 }
 
-fn bytes_at(columns: &[ArrayRef], row: usize) -> usize {
-    let values: Vec<ArrayRef> = columns.iter().map(|column| column.slice(row, 1)).collect();
-    column_bytes(&values)
-}
-
 impl Unnest {
     fn input(&self, batch: Batch) -> Result<Input> {
         let column = batch.data().columns().get(self.spec.collection as usize);
@@ -211,9 +187,9 @@ impl Unnest {
         let input = Input {
             column: Arc::clone(column),
             collections,
+            row_sizes: row_bytes(&copied, batch.num_rows()),
+            element_sizes: row_bytes(&sources, sources.first().map_or(0, |it| it.len())),
             sources,
-            copied_bytes: column_bytes(&copied),
-            copied,
             batch,
             row: 0,
             element: 0,
@@ -312,14 +288,14 @@ impl Producer for Unnest {
     type Input = Input;
 
     fn next_part(&self, input: &mut Input) -> Result<(Option<Batch>, bool)> {
-        let mut elements = Elements::default();
+        let (mut elements, mut page) = (Elements::default(), self.page);
         let rows = input.batch.num_rows();
         let padding = match (self.spec.outer, &self.condition) {
             (false, _) => Padding::Never,
             (true, None) => Padding::IfEmpty,
             (true, Some(_)) => Padding::Always,
         };
-        while input.row < rows && input.fill(padding, &mut elements) {
+        while input.row < rows && input.fill(padding, &mut page, &mut elements) {
             (input.row, input.element, input.number) = (input.row + 1, 0, 0);
             input.has_element = false;
         }
@@ -376,6 +352,7 @@ impl Operator for UnnestOperator {
             spec: self.spec.clone(),
             condition: condition.transpose()?,
             failed: FailedRows::new(&context.info),
+            page: Page::new(context.memory_bytes),
             output: context.output_schema,
         }));
         Ok(())

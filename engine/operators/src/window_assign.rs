@@ -1,12 +1,18 @@
 //! A windowing table-valued function alone: appends window_start, window_end and window_time to each row, a copy for each window. A row without a
 //! time is in none, and dropped: so it is in Flink, which fails for it only where rows are aggregated.
 
+use std::ops::Range;
+
 use arrow::array::{Array, RecordBatch, TimestampMillisecondArray, UInt32Array};
 use arrow::datatypes::SchemaRef;
-use weir_dataflow::{Batch, Context, Error, KeyedState, OpenContext, Operator, Result};
+use weir_dataflow::{
+    Batch, Context, Error, KeyedState, OpenContext, Operator, OperatorStates, Result,
+};
 use weir_proto::v1;
 
+use crate::backlog::{Backlog, Producer, emit_backlog};
 use crate::late::LateRows;
+use crate::page::Page;
 use crate::window::{WindowClock, millis, window_start};
 use crate::window_aggregate::emit::times_of;
 
@@ -14,8 +20,25 @@ use crate::window_aggregate::emit::times_of;
 pub struct WindowAssignOperator {
     spec: v1::WindowSpec,
     clock: WindowClock,
-    output: Option<SchemaRef>,
+    backlog: Option<Backlog<Assigner>>,
     late: LateRows,
+}
+
+struct Assigner {
+    spec: v1::WindowSpec,
+    clock: WindowClock,
+    output: SchemaRef,
+    page: Page,
+}
+
+/// A batch and the position of its next copy.
+struct Input {
+    batch: Batch,
+    times: TimestampMillisecondArray,
+    sizes: Vec<usize>,
+    row: usize,
+    /// The copies of that row so far.
+    copies: i64,
 }
 
 impl WindowAssignOperator {
@@ -43,55 +66,92 @@ impl WindowAssignOperator {
         Ok(Self {
             spec: window,
             clock: WindowClock::new(&spec.time_zone)?,
-            output: None,
+            backlog: None,
             late: LateRows::default(),
         })
     }
 
-    /// Calls `visit` with (start, end) of each window of a time, oldest first.
-    fn windows_of(&self, time_ms: i64, mut visit: impl FnMut(i64, i64)) {
+    fn opened(&mut self) -> Result<&mut Backlog<Assigner>> {
+        let closed = || Error::Internal("the window assigner was not opened".to_owned());
+        self.backlog.as_mut().ok_or_else(closed)
+    }
+}
+
+impl Assigner {
+    /// The oldest window of a time, and the number of its windows. Each next one ends a slide later.
+    fn windows_of(&self, time_ms: i64) -> (Range<i64>, i64) {
         let (size, slide, offset) = (self.spec.size_ms, self.spec.slide_ms, self.spec.offset_ms);
-        match self.spec.kind() {
-            v1::WindowKind::Hop => {
-                let last = window_start(time_ms, offset, slide);
-                let first = last - (size - 1).div_euclid(slide) * slide;
-                let mut start = first;
-                while start <= last {
-                    if start + size > time_ms {
-                        visit(start, start + size);
-                    }
-                    start += slide;
-                }
-            }
-            v1::WindowKind::Cumulate => {
-                let start = window_start(time_ms, offset, size);
-                let mut end = start + ((time_ms - start) / slide + 1) * slide;
-                while end <= start + size {
-                    visit(start, end);
-                    end += slide;
-                }
-            }
-            _ => {
-                let start = window_start(time_ms, offset, size);
-                visit(start, start + size);
-            }
+        if self.spec.kind() == v1::WindowKind::Hop {
+            let last = window_start(time_ms, offset, slide);
+            let count = (last + size - time_ms - 1).div_euclid(slide) + 1;
+            let first = last - (count - 1) * slide;
+            return (first..first + size, count);
         }
+        let start = window_start(time_ms, offset, size);
+        if self.spec.kind() == v1::WindowKind::Tumble {
+            return (start..start + size, 1);
+        }
+        let passed = (time_ms - start) / slide;
+        (start..start + (passed + 1) * slide, size / slide - passed)
+    }
+}
+
+impl Producer for Assigner {
+    type Input = Input;
+
+    fn next_part(&self, input: &mut Input) -> Result<(Option<Batch>, bool)> {
+        let (mut page, slides) = (self.page, self.spec.kind() == v1::WindowKind::Hop);
+        let (mut rows, mut starts, mut ends) = (Vec::new(), Vec::new(), Vec::new());
+        while input.row < input.times.len() {
+            let (first, count) = if input.times.is_valid(input.row) {
+                self.windows_of(self.clock.local_ms(input.times.value(input.row)))
+            } else {
+                (0..0, 0)
+            };
+            while input.copies < count && page.admit(input.sizes[input.row]) {
+                let later_ms = input.copies * self.spec.slide_ms;
+                rows.push(input.row as u32);
+                starts.push(first.start + if slides { later_ms } else { 0 });
+                ends.push(first.end + later_ms);
+                input.copies += 1;
+            }
+            if input.copies < count {
+                break;
+            }
+            (input.row, input.copies) = (input.row + 1, 0);
+        }
+        let taken = input.batch.take(&UInt32Array::from(rows))?;
+        let mut columns = taken.data().columns().to_vec();
+        let last_ms = ends
+            .iter()
+            .map(|end| self.clock.instant_ms(end - 1))
+            .collect();
+        let fields = self.output.fields().iter().skip(columns.len());
+        for (times, field) in [starts, ends, last_ms].into_iter().zip(fields) {
+            columns.push(times_of(times.into_iter(), field.data_type())?);
+        }
+        let part = taken.with_data(RecordBatch::try_new(self.output.clone(), columns)?)?;
+        Ok((Some(part), input.row == input.times.len()))
+    }
+
+    fn describe(&self) -> &str {
+        "a window function"
     }
 }
 
 impl Operator for WindowAssignOperator {
     fn open(&mut self, context: OpenContext, _: &mut dyn KeyedState) -> Result<()> {
         self.late = LateRows::new(&context.info);
-        self.output = Some(context.output_schema);
+        self.backlog = Some(Backlog::new(Assigner {
+            spec: self.spec,
+            clock: self.clock,
+            page: Page::new(context.memory_bytes),
+            output: context.output_schema,
+        }));
         Ok(())
     }
 
     fn process(&mut self, _: usize, batch: Batch, context: &mut Context<'_>) -> Result<()> {
-        let Some(schema) = self.output.clone() else {
-            return Err(Error::Internal(
-                "the window assigner was not opened".to_owned(),
-            ));
-        };
         let column = batch.data().columns().get(self.spec.time_column as usize);
         let times = match self.spec.processing_time {
             true => TimestampMillisecondArray::from_value(context.now_ms, batch.num_rows()),
@@ -99,32 +159,24 @@ impl Operator for WindowAssignOperator {
                 Error::Config("the window's time column does not exist".to_owned())
             })?)?,
         };
-        let (mut rows, mut starts, mut ends) = (Vec::new(), Vec::new(), Vec::new());
         if times.null_count() > 0 && !self.spec.skips_null_times {
             let timeless = Vec::from_iter((0..times.len()).filter(|row| times.is_null(*row)));
             self.late.without_time(batch.data(), &timeless);
         }
-        for row in (0..times.len()).filter(|row| times.is_valid(*row)) {
-            self.windows_of(self.clock.local_ms(times.value(row)), |start, end| {
-                rows.push(row as u32);
-                starts.push(start);
-                ends.push(end);
-            });
-        }
-        let taken = batch.take(&UInt32Array::from(rows))?;
-        let mut columns = taken.data().columns().to_vec();
-        let last_ms = ends
-            .iter()
-            .map(|end| self.clock.instant_ms(end - 1))
-            .collect();
-        let fields = schema.fields().iter().skip(columns.len());
-        for (times, field) in [starts, ends, last_ms].into_iter().zip(fields) {
-            columns.push(times_of(times.into_iter(), field.data_type())?);
-        }
-        context
-            .out
-            .emit(taken.with_data(RecordBatch::try_new(schema, columns)?)?)
+        let sizes = weir_expr::row_bytes(batch.data().columns(), batch.num_rows());
+        self.opened()?.push(
+            Input {
+                batch,
+                times,
+                sizes,
+                row: 0,
+                copies: 0,
+            },
+            context.out,
+        )
     }
+
+    emit_backlog!(|_| OperatorStates::default());
 
     fn watermark(&mut self, watermark_ms: i64, _: &mut Context<'_>) -> Result<i64> {
         Ok(self.clock.output_watermark(watermark_ms))

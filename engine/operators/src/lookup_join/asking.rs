@@ -11,9 +11,11 @@ use weir_common::key_group::hash_key;
 use weir_dataflow::key::KeyEncoder;
 use weir_dataflow::{Batch, Error, LookupFuture, LookupRows, LookupTable, Result, SlotWaker};
 
+use crate::backlog::column_bytes;
 use crate::failed_rows::FailedRows;
 use crate::join::probe::take_all;
 use crate::key_table::KeyTable;
+use crate::page::Page;
 use crate::state::rows_of;
 
 /// Requests under way and those to come.
@@ -25,6 +27,8 @@ pub struct Asking {
     /// So many of them were asked for.
     asked: usize,
     capacity: usize,
+    /// No further keys are asked for once the answers fill it.
+    page: Page,
     running: Vec<(Range<usize>, LookupFuture)>,
     /// The errors of single keys, by their numbers.
     failures: BTreeMap<u32, String>,
@@ -46,7 +50,7 @@ impl Asking {
     pub fn new(
         encoder: &KeyEncoder,
         rows: &RecordBatch,
-        (table, capacity): (&dyn LookupTable, usize),
+        (table, capacity, page): (&dyn LookupTable, usize, Page),
         slot: &SlotWaker,
     ) -> Result<Self> {
         let nullable: Vec<_> = encoder
@@ -74,6 +78,7 @@ impl Asking {
             keys: keys(encoder, rows, first_rows)?,
             asked: 0,
             capacity,
+            page,
             running: Vec::new(),
             failures: BTreeMap::new(),
             answers: Vec::new(),
@@ -84,7 +89,10 @@ impl Asking {
     }
 
     fn ask(&mut self, table: &dyn LookupTable) {
-        while self.running.len() < self.capacity && self.asked < self.keys.num_rows() {
+        while self.running.len() < self.capacity
+            && !self.page.is_full()
+            && self.asked < self.keys.num_rows()
+        {
             let rest = self.keys.num_rows() - self.asked;
             let keys = self
                 .keys
@@ -116,7 +124,11 @@ impl Asking {
                         {
                             self.isolate(table, keys, message);
                         }
-                        answer => self.answers.push((keys.start, answer?)),
+                        answer => {
+                            let answer = answer?;
+                            self.page.add(0, column_bytes(answer.rows.columns()));
+                            self.answers.push((keys.start, answer));
+                        }
                     }
                     // A new request may be answered at once, too.
                     self.ask(table);
@@ -136,6 +148,20 @@ impl Asking {
             let request = table.lookup(self.keys.slice(half.start, half.len()));
             self.running.push((half, request));
         }
+    }
+
+    /// Divides the batch before the first row whose key has not been asked for.
+    pub fn split_off_unasked(&mut self, batch: &Batch) -> (Batch, Option<Batch>) {
+        let is_asked = |key: &&Option<u32>| key.is_none_or(|key| (key as usize) < self.asked);
+        let (rows, all) = (
+            self.key_of_row.iter().take_while(is_asked).count(),
+            batch.num_rows(),
+        );
+        self.key_of_row.truncate(rows);
+        (
+            batch.slice(0, rows),
+            (rows < all).then(|| batch.slice(rows, all - rows)),
+        )
     }
 
     /// Reports the rows whose keys have failed, and returns the others.

@@ -3,9 +3,12 @@
 //! One batch is asked for at a time: its different keys, in as many requests at once as are allowed. While answers are missing no other element is
 //! taken, so the order of rows, watermarks and barriers is the input's, and a barrier finds nothing under way. That holds for the first
 //! operator of a subtask only, which the planner makes this one.
+//!
+//! If the answers fill a page, the rows that have theirs are joined before the others are asked for. Results leave in pages, too.
 
 mod asking;
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, BooleanArray, RecordBatch, UInt32Array, new_null_array};
@@ -15,10 +18,10 @@ use datafusion_physical_expr::PhysicalExpr;
 use weir_dataflow::key::KeyEncoder;
 use weir_dataflow::{
     Batch, Context, Error, External, KeyedState, LookupRows, LookupTable, OpenContext, Operator,
-    Result, SlotWaker,
+    Result, RowKind, SlotWaker,
 };
-use weir_expr::ExprError;
 use weir_expr::eval::{Projector, evaluate_predicate};
+use weir_expr::{ExprError, row_bytes};
 use weir_proto::v1;
 use weir_proto::v1::JoinKind;
 
@@ -26,6 +29,7 @@ use crate::calc::{decode, decode_projection, expression_error};
 use crate::failed_rows::FailedRows;
 use crate::input::indexes;
 use crate::join::probe::take_all;
+use crate::page::Page;
 use crate::state::rows_of;
 use asking::Asking;
 
@@ -36,6 +40,23 @@ pub struct LookupJoinOperator {
     open: Option<Open>,
     /// The batch whose answers are missing.
     waiting: Option<(Batch, Asking)>,
+    joining: Option<Joining>,
+    /// The rows after those of `joining`, which are still to be asked for.
+    unasked: Option<Batch>,
+}
+
+/// Rows that have their answers, and the position of the next pair.
+struct Joining {
+    batch: Batch,
+    sizes: Vec<usize>,
+    key_of_row: Vec<Option<u32>>,
+    found: Vec<RecordBatch>,
+    /// The rows of each key.
+    places: Vec<Vec<Found>>,
+    row: usize,
+    /// The pairs of that row so far, and whether one has met the condition.
+    pairs: usize,
+    has_match: bool,
 }
 
 struct Open {
@@ -50,7 +71,11 @@ struct Open {
     /// Of the table's columns.
     types: Vec<DataType>,
     waker: SlotWaker,
+    page: Page,
 }
+
+/// The batch and row at which a row was found, and its size.
+type Found = ((usize, usize), usize);
 
 /// A row of the batch, and the found batch and row.
 type Pair = (u32, (usize, usize));
@@ -70,6 +95,8 @@ impl LookupJoinOperator {
             table,
             open: None,
             waiting: None,
+            joining: None,
+            unasked: None,
         })
     }
 }
@@ -95,10 +122,15 @@ impl Operator for LookupJoinOperator {
         let filter = table.filter.as_ref();
         let condition = self.spec.condition.as_ref();
         let left_keys = KeyEncoder::new(left, &indexes(&self.spec.left_keys))?;
+        let page = Page::new(context.memory_bytes);
         if let Some(preparation) = self.table.prepare() {
             let none = RecordBatch::new_empty(Arc::clone(left));
-            let mut asking =
-                Asking::new(&left_keys, &none, (self.table.as_ref(), 1), &context.waker)?;
+            let mut asking = Asking::new(
+                &left_keys,
+                &none,
+                (self.table.as_ref(), 1, page),
+                &context.waker,
+            )?;
             asking.wait_for(preparation);
             self.waiting = Some((Batch::inserts(none), asking));
         }
@@ -116,6 +148,7 @@ impl Operator for LookupJoinOperator {
             joined: Arc::new(joined),
             output: Arc::clone(output),
             waker: context.waker.clone(),
+            page,
         });
         Ok(())
     }
@@ -123,7 +156,7 @@ impl Operator for LookupJoinOperator {
     fn process(&mut self, _: usize, batch: Batch, context: &mut Context<'_>) -> Result<()> {
         let missing = || Error::Internal("the lookup join was not opened".to_owned());
         let open = self.open.as_ref().ok_or_else(missing)?;
-        if self.waiting.is_some() {
+        if self.waiting.is_some() || self.has_more() {
             return Err(Error::Internal(
                 "a lookup join got a batch while it waits for the answers to another".to_owned(),
             ));
@@ -135,12 +168,26 @@ impl Operator for LookupJoinOperator {
         let asking = Asking::new(
             &open.left_keys,
             batch.data(),
-            (self.table.as_ref(), capacity),
+            (self.table.as_ref(), capacity, open.page),
             &open.waker,
         )?;
         self.waiting = Some((batch, asking));
         // What is in memory is answered at once.
         self.advance(context)
+    }
+
+    fn has_more(&self) -> bool {
+        self.joining.is_some() || self.unasked.is_some()
+    }
+
+    fn emit_more(&mut self, context: &mut Context<'_>) -> Result<()> {
+        let (Some(open), Some(mut joining)) = (&self.open, self.joining.take()) else {
+            let unasked = self.unasked.take();
+            return unasked.map_or(Ok(()), |batch| self.process(0, batch, context));
+        };
+        let result = open.next_page(&mut joining, self.spec.kind() == JoinKind::Left)?;
+        self.joining = (joining.row < joining.batch.num_rows()).then_some(joining);
+        context.out.emit(result)
     }
 
     fn memory_bytes(&self) -> usize {
@@ -173,13 +220,14 @@ impl External for LookupJoinOperator {
         let Some((batch, mut asking)) = self.waiting.take() else {
             return Ok(());
         };
+        let (batch, unasked) = asking.split_off_unasked(&batch);
+        self.unasked = unasked;
         let batch = asking.set_aside(batch, &open.failed)?;
         if batch.num_rows() == 0 {
             return Ok(());
         }
-        let is_left = self.spec.kind() == JoinKind::Left;
-        let result = open.join(&batch, asking, is_left)?;
-        context.out.emit(result)
+        self.joining = Some(open.start(batch, asking)?);
+        self.emit_more(context)
     }
 
     fn close(&mut self) {
@@ -189,11 +237,10 @@ impl External for LookupJoinOperator {
 }
 
 impl Open {
-    fn join(&self, batch: &Batch, asking: Asking, is_left: bool) -> Result<Batch> {
+    fn start(&self, batch: Batch, asking: Asking) -> Result<Joining> {
         let (key_of_row, answers) = asking.into_answers();
         let keys = key_of_row.iter().flatten().max().map_or(0, |last| last + 1);
-        // By key: where its rows are.
-        let mut places: Vec<Vec<(usize, usize)>> = vec![Vec::new(); keys as usize];
+        let mut places: Vec<Vec<Found>> = vec![Vec::new(); keys as usize];
         let mut found = Vec::with_capacity(answers.len());
         for (first_key, LookupRows { keys, rows }) in answers {
             if keys.len() != rows.num_rows() {
@@ -206,9 +253,10 @@ impl Open {
             });
             let computed = computed.map_err(expression_error)?;
             for (numbers, rows) in computed.results {
+                let sizes = row_bytes(rows.columns(), rows.num_rows());
                 for (row, key) in numbers.iter().enumerate() {
                     if let Some(places) = places.get_mut(first_key + *key as usize) {
-                        places.push((found.len(), row));
+                        places.push(((found.len(), row), sizes[row]));
                     }
                 }
                 found.push(rows);
@@ -220,12 +268,16 @@ impl Open {
                 self.report(batch.take(&askers)?.data(), (&rows, row), &error)?;
             }
         }
-        let mut pairs: Vec<Pair> = Vec::new();
-        for (row, key) in key_of_row.iter().enumerate() {
-            let rows = key.map_or(&[][..], |key| places[key as usize].as_slice());
-            pairs.extend(rows.iter().map(|place| (row as u32, *place)));
-        }
-        self.emit(batch, &found, pairs, is_left)
+        Ok(Joining {
+            sizes: row_bytes(batch.data().columns(), batch.num_rows()),
+            batch,
+            key_of_row,
+            found,
+            places,
+            row: 0,
+            pairs: 0,
+            has_match: false,
+        })
     }
 
     /// Found rows as the query reads the table, each with its key's number.
@@ -263,14 +315,11 @@ impl Open {
         Ok(())
     }
 
-    fn emit(
-        &self,
-        batch: &Batch,
-        found: &[RecordBatch],
-        mut pairs: Vec<Pair>,
-        is_left: bool,
-    ) -> Result<Batch> {
-        let mut others = self.found_columns(found, &pairs)?;
+    fn next_page(&self, joining: &mut Joining, is_left: bool) -> Result<Batch> {
+        let first = joining.row as u32;
+        let mut pairs = joining.next_pairs(self.page);
+        let (batch, finished) = (&joining.batch, first..joining.row as u32);
+        let mut others = self.found_columns(&joining.found, &pairs)?;
         if let Some(condition) = &self.condition {
             let rows = UInt32Array::from_iter_values(pairs.iter().map(|(row, _)| *row));
             let both = [take_all(batch.data().columns(), &rows)?, others.clone()].concat();
@@ -284,7 +333,9 @@ impl Open {
         }
         let mut rows: Vec<u32> = pairs.iter().map(|(row, _)| *row).collect();
         if is_left {
-            let (all, places) = with_unmatched(&rows, batch.num_rows());
+            let (all, places) = with_unmatched(&rows, &finished, joining.has_match);
+            joining.has_match =
+                rows.last() == Some(&finished.end) || (finished.is_empty() && joining.has_match);
             if all.len() > rows.len() {
                 others = match rows.is_empty() {
                     true => self.nulls(all.len()),
@@ -321,22 +372,51 @@ impl Open {
     }
 }
 
+impl Joining {
+    fn next_pairs(&mut self, mut page: Page) -> Vec<Pair> {
+        let mut pairs = Vec::new();
+        while let Some(key) = self.key_of_row.get(self.row) {
+            let found = key.map_or(&[][..], |key| &self.places[key as usize]);
+            if let Some((place, bytes)) = found.get(self.pairs) {
+                // A sink combines the two rows of an update only if they are in one batch.
+                let ends_update = self.pairs == 0
+                    && self.batch.kind(self.row) == RowKind::UpdateAfter
+                    && self.row > 0
+                    && self.batch.kind(self.row - 1) == RowKind::UpdateBefore;
+                if !page.admit(self.sizes[self.row] + bytes) && !ends_update {
+                    break;
+                }
+                pairs.push((self.row as u32, *place));
+                self.pairs += 1;
+            } else {
+                (self.row, self.pairs) = (self.row + 1, 0);
+            }
+        }
+        pairs
+    }
+}
+
 fn kept(mask: &BooleanArray) -> impl Iterator<Item = bool> {
     mask.iter().map(|keep| keep == Some(true))
 }
 
-/// All rows up to `count`, those of `matched` as often as they are there; and for each its place in `matched`.
-fn with_unmatched(matched: &[u32], count: usize) -> (Vec<u32>, Vec<Option<u32>>) {
+/// The rows of `matched`, and between them the `finished` ones that are not there; and for each its place in `matched`.
+/// `has_match` says whether the first has had a match in an earlier page.
+fn with_unmatched(
+    matched: &[u32],
+    finished: &Range<u32>,
+    has_match: bool,
+) -> (Vec<u32>, Vec<Option<u32>>) {
     let (mut rows, mut places) = (Vec::new(), Vec::new());
     let mut at = 0;
-    for row in 0..count as u32 {
+    for row in finished.start..=finished.end {
         let first = at;
         while matched.get(at) == Some(&row) {
             rows.push(row);
             places.push(Some(at as u32));
             at += 1;
         }
-        if first == at {
+        if first == at && finished.contains(&row) && !(has_match && row == finished.start) {
             rows.push(row);
             places.push(None);
         }

@@ -14,7 +14,7 @@ mod running;
 mod steps;
 
 use arrow::array::{ArrayRef, BooleanArray, RecordBatch, UInt32Array};
-use arrow::compute::{concat_batches, filter_record_batch, take_record_batch};
+use arrow::compute::{filter_record_batch, take_record_batch};
 use arrow::datatypes::{DataType, SchemaRef};
 use weir_dataflow::key::KeyEncoder;
 use weir_dataflow::{Batch, Error, OpenContext, OperatorStates, Result};
@@ -39,7 +39,6 @@ pub(crate) use steps::Steps;
 /// See [`v1::OverAggregate`].
 pub struct Over {
     time_column: usize,
-    input: SchemaRef,
     output: SchemaRef,
     encoder: KeyEncoder,
     /// Columns of the input that the calls read.
@@ -96,7 +95,6 @@ impl KeyedOperator for Over {
     }
 
     fn new(spec: &Self::Spec, declared: Self::Tables, context: &OpenContext) -> Result<Self> {
-        let [input] = schemas(context)?;
         let outputs = result_types(spec, context)?;
         let frames = match declared.frames {
             OverFrames::Running(groups) => {
@@ -114,14 +112,17 @@ impl KeyedOperator for Over {
         let pending = declared
             .pending
             .map(|pending| TimeBuffer::new(&pending, time_column, context));
+        let mut pending = pending.transpose()?;
+        if let Some(pending) = &mut pending {
+            pending.keeps_peers = !spec.rows;
+        }
         Ok(Self {
             time_column,
-            input: input.clone(),
             output: context.output_schema.clone(),
             encoder: declared.key.encoder()?,
             arguments: declared.arguments.indexes().to_vec(),
             frames,
-            pending: pending.transpose()?,
+            pending,
             progress: Progress::restore(context)?,
             late: LateRows::new(&context.info),
             failed: FailedRows::new(&context.info),
@@ -169,14 +170,20 @@ impl KeyedOperator for Over {
         if let Some(pending) = &mut self.pending {
             self.progress.advance(watermark_ms);
             let step_ms = pending.step_towards(watermark_ms);
-            context.repeat_watermark = step_ms < watermark_ms;
-            let taken = pending.take_until(step_ms, &mut context.state)?;
-            if !taken.is_empty() {
-                let (rows, times) =
-                    in_order(concat_batches(&self.input, &taken)?, self.time_column)?;
-                self.emit(&rows, &times, context)?;
+            let order = |rows| in_order(rows, self.time_column);
+            let rows = pending.take_page(step_ms, order, &mut context.state)?;
+            let is_within_step = pending.has_due_rows();
+            context.repeat_watermark = is_within_step || step_ms < watermark_ms;
+            if let Some(rows) = rows {
+                self.emit(
+                    &rows,
+                    millis(rows.column(self.time_column))?.values(),
+                    context,
+                )?;
             }
-            self.expire(step_ms, &mut context.state)?;
+            if !is_within_step {
+                self.expire(step_ms, &mut context.state)?;
+            }
         }
         Ok(watermark_ms)
     }
@@ -190,19 +197,16 @@ impl KeyedOperator for Over {
     }
 }
 
-/// Rows sorted by time, those of one time as they came; with their times in milliseconds.
-fn in_order(rows: RecordBatch, time: usize) -> Result<(RecordBatch, Vec<i64>)> {
+/// Rows sorted by time, and those of one time in the order of their arrival.
+fn in_order(rows: RecordBatch, time: usize) -> Result<RecordBatch> {
     let times = millis(rows.column(time))?;
     let times = times.values();
     if times.is_sorted() {
-        let times = times.to_vec();
-        return Ok((rows, times));
+        return Ok(rows);
     }
     let mut order: Vec<u32> = (0..times.len() as u32).collect();
     order.sort_by_key(|row| times[*row as usize]);
-    let sorted = order.iter().map(|row| times[*row as usize]).collect();
-    let rows = take_record_batch(&rows, &UInt32Array::from(order))?;
-    Ok((rows, sorted))
+    Ok(take_record_batch(&rows, &UInt32Array::from(order))?)
 }
 
 impl Over {
@@ -226,6 +230,7 @@ impl Over {
                 bounded.process(&input, &mut self.keys, &mut context.state, &mut overflows)?
             }
         };
+        context.state.weigh_results(&self.keys.hashes, &results);
         let columns: Vec<ArrayRef> = rows.columns().iter().cloned().chain(results).collect();
         let data = rows_of(&self.output, columns, rows.num_rows())?;
         let results = rows.num_columns()..data.num_columns();

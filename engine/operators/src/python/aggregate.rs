@@ -13,7 +13,6 @@ use arrow::array::{
 };
 use arrow::datatypes::{DataType, Schema};
 use weir_common::ids::CheckpointId;
-use weir_dataflow::key::KeyEncoder;
 use weir_dataflow::{
     Batch, Context, Emitted, External, KeyedState, OpenContext, Operator, Pipeline, Result,
     SnapshotPart, Stateful,
@@ -25,10 +24,9 @@ use super::failures::Failures;
 use super::relabel::{relabel, wire_type};
 use super::{StartWorker, Worker, invalid};
 use crate::accumulator::python::{Unpacked, pack};
-use crate::every_change::process_runs;
 use crate::failed_rows::FailedRows;
 use crate::group_aggregate::GroupAggregateOperator;
-use crate::input::indexes;
+use crate::state::{Cost, Paging};
 use steps::{Start, steps};
 
 /// A request begins with each row's group, its sign, and whether it emits. Each call adds its arguments and its accumulators.
@@ -44,7 +42,7 @@ pub struct PythonAggregate {
     inner: GroupAggregateOperator,
     calls: Vec<Call>,
     /// Set if the changes of a key must not be merged.
-    run_keys: Option<KeyEncoder>,
+    every_change: bool,
     worker: Box<dyn Worker>,
     /// The first is in flight. The subtask can deliver several before it asks for capacity.
     batches: VecDeque<Batch>,
@@ -85,11 +83,16 @@ impl PythonAggregate {
                 result: result.data_type().clone(),
             });
         }
-        let run_keys = every_change.then(|| KeyEncoder::new(input, &indexes(&spec.key_columns)));
+        // Only some rows of a batch carry accumulators, so it cannot be divided by size.
+        let paging = Paging {
+            keys: vec![spec.key_columns.clone()],
+            cost: Cost::None,
+            every_change,
+        };
         Ok(Self {
-            inner: GroupAggregateOperator::new(spec)?,
+            inner: GroupAggregateOperator::new(spec)?.with_paging(paging),
             calls,
-            run_keys: run_keys.transpose()?,
+            every_change,
             worker: start(&bound)?,
             batches: VecDeque::new(),
             submitted_ms: 0,
@@ -109,7 +112,7 @@ impl PythonAggregate {
         })?;
         let groups = || preview.groups.iter().map(|group| *group as usize);
         let rows = groups().zip((0..).map(|row| batch.kind(row)));
-        let steps = steps(rows, preview.row_counts, self.run_keys.is_some());
+        let steps = steps(rows, preview.row_counts, self.every_change);
         let mut columns: Vec<ArrayRef> = vec![
             Arc::new(UInt32Array::from(preview.groups.clone())),
             Arc::new(Int8Array::from_iter_values(
@@ -193,11 +196,8 @@ impl Pipeline for PythonAggregate {
         }
         let batch = self.with_accumulators(&batch, &response.columns)?;
         let now_ms = std::mem::replace(&mut context.now_ms, self.submitted_ms);
-        match &self.run_keys {
-            _ if batch.num_rows() == 0 => {}
-            Some(keys) => process_runs(&mut self.inner, keys, 0, &batch, context)?,
-            None => self.inner.process(0, batch, context)?,
-        }
+        self.inner.process(0, batch, context)?;
+        self.inner.finish_input(context)?;
         context.now_ms = now_ms;
         self.submit_first(context)?;
         Ok(Emitted::Last)

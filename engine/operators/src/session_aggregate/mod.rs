@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, AsArray, Int64Array, RecordBatch, UInt32Array};
 use arrow::datatypes::{DataType, Int64Type, SchemaRef};
-use weir_common::limits::BATCH_ROWS;
+use weir_common::key_group::hash_key;
 use weir_dataflow::{Batch, Error, OpenContext, OperatorStates, Result};
 use weir_layout::tables::number::{GROUPS, SESSIONS, TIMERS};
 use weir_layout::tables::{self, Declare, Groups};
@@ -205,18 +205,19 @@ impl SessionAggregate {
     /// Emits some of the sessions that have ended by `until_ms`.
     fn fire(&mut self, until_ms: i64, context: &mut Context<'_>) -> Result<()> {
         let local_ms = self.emitter.clock.watermark(until_ms);
-        let (mut ended, mut merges) = (Vec::new(), Vec::new());
+        let (mut ended, mut merges, mut page) = (Vec::new(), Vec::new(), context.state.page());
         self.timers
             .take_due(local_ms, &mut self.keys, &mut context.state)?;
         self.sessions.resolve(&mut self.keys, &mut context.state)?;
         self.sessions.group(&mut self.keys);
         for slot in self.keys.distinct.iter().copied() {
-            while ended.len() < BATCH_ROWS
-                && self
-                    .sessions
-                    .get(slot)
-                    .due_ms()
-                    .is_some_and(|due_ms| due_ms <= local_ms)
+            let weight = context.state.weight(hash_key(self.sessions.key(slot)));
+            while self
+                .sessions
+                .get(slot)
+                .due_ms()
+                .is_some_and(|due_ms| due_ms <= local_ms)
+                && page.admit(weight)
             {
                 let merge = |from, into| merges.push((slot, from, into));
                 let session = self.sessions.update(slot, |open| open.take_earliest(merge));

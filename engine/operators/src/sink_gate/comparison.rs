@@ -1,9 +1,8 @@
 //! The results of two versions of a query in keyed state, and the emission of their difference.
 
 use arrow::datatypes::SchemaRef;
-use weir_common::limits::BATCH_ROWS;
 use weir_dataflow::key::EncodedKeys;
-use weir_dataflow::{Batch, OpenContext, Output, Result};
+use weir_dataflow::{Batch, OpenContext, Result};
 use weir_layout::tables::Rows;
 use weir_proto::v1;
 use weir_proto::v1::sink_gate::Mode;
@@ -78,22 +77,26 @@ impl Comparison {
                 _ => changes.extend(entry.changelog_changes().map(with_key)),
             }
         }
-        self.emit(&changes, context.out)?;
+        self.emit(&changes, context)?;
         Ok(has_more || std::mem::take(&mut self.is_deleting))
     }
 
-    fn emit(&self, changes: &[(&[u8], Change<'_>)], out: &mut dyn Output) -> Result<()> {
-        let mut repeated = changes.iter().flat_map(|(key, change)| {
-            (0..change.times).map(move |_| (*key, change.row, change.kind))
-        });
+    fn emit(&self, changes: &[(&[u8], Change<'_>)], context: &mut Context<'_>) -> Result<()> {
+        let mut repeated = changes
+            .iter()
+            .flat_map(|(key, change)| {
+                (0..change.times).map(move |_| (*key, change.row, change.kind))
+            })
+            .peekable();
         loop {
-            let (keys, rows, kinds): (Vec<_>, Vec<_>, Vec<_>) =
-                repeated.by_ref().take(BATCH_ROWS).collect();
+            let mut page = context.state.page();
+            let next = || repeated.next_if(|(key, row, _)| page.admit(key.len() + row.len()));
+            let (keys, rows, kinds): (Vec<_>, Vec<_>, Vec<_>) = std::iter::from_fn(next).collect();
             if kinds.is_empty() {
                 return Ok(());
             }
             let data = rows_of(&self.schema, self.codec.decode(&keys, &rows)?, kinds.len())?;
-            out.emit(Batch::with_kinds(data, kinds)?)?;
+            context.out.emit(Batch::with_kinds(data, kinds)?)?;
         }
     }
 }

@@ -2,13 +2,16 @@
 //!
 //! A snapshot contains every write before its seal. Between the barrier and the seal, only frozen entries may therefore be written.
 
+use arrow::array::ArrayRef;
 use bytes::Bytes;
 use weir_common::key_group::KeyGroup;
 use weir_dataflow::state::{StateRange, Visit, VisitPrefixed};
 use weir_dataflow::{Error, KeyedState, Result, StateTable, StateWrites};
 
-use super::{Table, WRITE_CHUNK};
+use super::weights::Weights;
+use super::{Cost, Table, WRITE_CHUNK};
 use crate::codec::following;
+use crate::page::{Page, ROW_BYTES, page_bytes};
 
 /// Copies of frozen entries are written when they reach this size, even if that has to wait for the disk.
 const THAWED_BYTES: usize = 1 << 20;
@@ -42,6 +45,8 @@ pub(super) struct Protocol {
     page_budget: usize,
     /// The memory of the tables when it was last measured.
     pub(super) table_bytes: usize,
+    pub(super) weights: Weights,
+    pub(super) cost: Cost,
 }
 
 impl Protocol {
@@ -57,7 +62,18 @@ impl Protocol {
             budget,
             page_budget: budget,
             table_bytes: 0,
+            weights: Weights::default(),
+            cost: Cost::None,
         }
+    }
+
+    pub(super) fn page(&self) -> Page {
+        Page::new(self.page_budget)
+    }
+
+    /// Whether a batch can be too much for one step.
+    pub(super) fn weighs_rows(&self) -> bool {
+        self.cost == Cost::Growing || (self.cost != Cost::None && !self.weights.is_empty())
     }
 
     /// The page size stays as it is while an operator `is_emitting`, because it may read the same pages again.
@@ -85,7 +101,30 @@ impl State<'_> {
 
     /// The bytes that the operator may read or emit in one step, beside its tables.
     pub fn page_bytes(&self) -> usize {
-        (self.protocol.page_budget / 4).min(16 << 20)
+        page_bytes(self.protocol.page_budget)
+    }
+
+    /// An empty page.
+    pub fn page(&self) -> Page {
+        self.protocol.page()
+    }
+
+    /// At least the size of each large row that the key with this hash has had. 0 if it has had only small ones.
+    #[inline]
+    pub fn weight(&self, hash: u64) -> usize {
+        self.protocol.weights.of(hash)
+    }
+
+    /// Reports the results of the rows with these hashes. If results grow, the next ones will be at least as large.
+    pub fn weigh_results(&mut self, hashes: &[u64], results: &[ArrayRef]) {
+        if self.protocol.cost == Cost::Growing {
+            for (hash, bytes) in hashes
+                .iter()
+                .zip(weir_expr::row_bytes(results, hashes.len()))
+            {
+                self.protocol.weights.raise(*hash, bytes);
+            }
+        }
     }
 
     /// Evicts entries if all the operator's `tables` and `other_bytes` exceed the budget. This happens after every call of the
@@ -276,11 +315,13 @@ impl State<'_> {
         limit: usize,
         mut load: impl FnMut(&mut T, &[u8], &[u8]) -> Result<()>,
     ) -> Result<bool> {
-        let (mut fits, mut entries) = (true, 0usize);
+        let (mut fits, mut unmeasured) = (true, 0);
         self.backend.scan(table, &mut |_, key, value| {
             load(cache, key, value)?;
-            fits = !entries.is_multiple_of(256) || cache.memory() < limit;
-            entries += 1;
+            unmeasured += key.len() + value.len() + ROW_BYTES;
+            if unmeasured > (limit / 256).min(PART_BYTES) {
+                (fits, unmeasured) = (cache.memory() < limit, 0);
+            }
             Ok(fits)
         })?;
         Ok(fits)
@@ -366,7 +407,8 @@ impl Lookups {
 pub(super) struct Cursor(Option<(KeyGroup, Vec<u8>)>);
 
 impl Cursor {
-    /// Visits up to `entries` entries in up to `groups` key groups. Returns `false` at the table's end, and then starts over.
+    /// Visits up to `entries` entries in up to `groups` key groups, and none after a visit that returns `false`.
+    /// Returns `false` at the table's end, and then starts over.
     pub(super) fn page(
         &mut self,
         table: StateTable,
@@ -388,8 +430,12 @@ impl Cursor {
                         self.0 = Some((group, key.to_vec()));
                         return Ok(false);
                     }
-                    entries -= 1;
-                    visit(group, key, value)
+                    entries = if visit(group, key, value)? {
+                        entries - 1
+                    } else {
+                        0
+                    };
+                    Ok(true)
                 })?;
             if self.0.is_some() {
                 return Ok(true);

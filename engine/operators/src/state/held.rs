@@ -27,7 +27,9 @@ pub struct Pass {
 
 impl Pass {
     pub(super) fn start(tables: &mut [&mut dyn Table], state: &mut State<'_>) -> Result<Self> {
-        let is_cached = tables.iter().all(|table| table.is_cached());
+        // The sizes of stored entries are known as they are read, which large rows need.
+        let is_cached =
+            state.protocol.weights.is_empty() && tables.iter().all(|table| table.is_cached());
         if is_cached {
             state.finish_snapshot(tables)?;
         } else {
@@ -65,7 +67,10 @@ impl Pass {
         let Some(mut cursor) = self.cursor.take() else {
             return Ok(false);
         };
-        let mut visit = |_, key: &[u8], value: &[u8]| visit(key, value).map(|()| true);
+        let mut page = state.page();
+        let mut visit = |_, key: &[u8], value: &[u8]| {
+            visit(key, value).map(|()| page.admit(key.len() + value.len()))
+        };
         let has_more = cursor.page(table, (self.step, usize::MAX), state, &mut visit)?;
         self.cursor = has_more.then_some(cursor);
         Ok(true)

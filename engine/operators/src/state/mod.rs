@@ -14,7 +14,8 @@
 //! | [`Timers`] | Keys to revisit at a given time |
 //!
 //! A table resolves the keys of a batch to slots, reading all cache misses at once. Slots and row IDs are valid until the operator
-//! returns or calls [`State::fit`].
+//! returns or calls [`State::fit`]. The layer passes an operator only as many rows or timers at once as fit into a page, judging by
+//! the weights of their keys.
 
 mod aggregates;
 mod backend;
@@ -27,10 +28,12 @@ mod join;
 mod keys;
 mod operator;
 mod rows;
+mod steps;
 #[cfg(test)]
 mod tests;
 mod timers;
 mod values;
+mod weights;
 
 use weir_dataflow::{OpenContext, OperatorStates, Result, StateTable, StateWrites};
 
@@ -45,6 +48,7 @@ pub use join::{Due, JoinTable, NONE, Pages, Side};
 pub use keys::BatchKeys;
 pub use operator::{Context, Keyed, KeyedOperator, TimerSource};
 pub use rows::{RowCodec, RowId, RowTable, rows_of};
+pub use steps::{Cost, Paging};
 pub use timers::Timers;
 pub use values::{Scan, Value, ValueTable};
 

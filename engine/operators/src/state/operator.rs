@@ -1,8 +1,11 @@
 //! Runs an operator with keyed state: everything between the runtime's calls and the operator's own logic.
 
+use std::collections::VecDeque;
+
 use bytes::Bytes;
 use weir_common::ids::CheckpointId;
 use weir_common::key_group::{KeyGroup, KeyGroupRange};
+use weir_dataflow::key::KeyEncoder;
 use weir_dataflow::state::{EVENT_TIME_LIST, LAYOUT_LIST, TIMERS_LIST, event_time};
 use weir_dataflow::{
     Batch, Context as Runtime, Error, KeyedState, MemoryLease, OpenContext, Operator,
@@ -12,8 +15,12 @@ use weir_layout::tables::Declare;
 use weir_proto::v1::operator_state::Redistribution;
 
 use super::backend::{Cursor, Protocol, State, prefix_range};
-use super::{FROZEN_ENTRIES, Pass, Table, WRITE_CHUNK};
+use super::steps::Steps;
+use super::weights::Weights;
+use super::{FROZEN_ENTRIES, Paging, Pass, Table, WRITE_CHUNK};
 use crate::codec::{Reader, VERSION};
+use crate::input::indexes;
+use crate::page::Page;
 
 /// What a [`KeyedOperator`] works with during a call.
 pub struct Context<'a> {
@@ -143,7 +150,13 @@ pub struct Keyed<O: KeyedOperator> {
     fingerprint: String,
     /// The layer's own lists in every snapshot.
     lists: OperatorStates,
-    repeats_watermark: bool,
+    paging: Paging,
+    /// The encoders of [`Paging::keys`]. Empty if the operator has no tables.
+    keys: Vec<KeyEncoder>,
+    /// The rows that the operator has not received yet, with the numbers of their inputs.
+    waiting: VecDeque<(usize, Steps)>,
+    /// The watermark that the operator wants to receive again.
+    repeated_ms: Option<i64>,
     /// Each tick deletes only a part of what has expired.
     has_ttl: bool,
     /// For [`EVENT_TIME_LIST`]. `None` while it is unknown, after a restore from a snapshot without that list.
@@ -165,12 +178,21 @@ impl<O: KeyedOperator> Keyed<O> {
             inputs: 0,
             fingerprint: String::new(),
             lists: OperatorStates::default(),
-            repeats_watermark: false,
+            paging: Paging::default(),
+            keys: Vec::new(),
+            waiting: VecDeque::new(),
+            repeated_ms: None,
             has_ttl: false,
             event_time_ms: None,
             emptied: None,
             pass: None,
         })
+    }
+
+    /// Divides the input into steps.
+    pub(crate) fn with_paging(mut self, paging: Paging) -> Self {
+        self.paging = paging;
+        self
     }
 
     fn call<T>(
@@ -192,7 +214,6 @@ impl<O: KeyedOperator> Keyed<O> {
             repeat_watermark: false,
         };
         let result = call(operator, &mut context)?;
-        self.repeats_watermark |= context.repeat_watermark;
         lease.record(operator.other_bytes() + protocol.table_bytes);
         Ok(result)
     }
@@ -214,6 +235,87 @@ impl<O: KeyedOperator> Keyed<O> {
             }
             Ok(result)
         })
+    }
+
+    /// Whether the operator has to finish something before it takes more rows.
+    fn is_emitting(&self) -> bool {
+        self.repeated_ms.is_some()
+            || self.pass.is_some()
+            || self.open.as_ref().is_some_and(|open| open.0.has_more())
+    }
+
+    /// Processes one step of the waiting rows, and more of them while there is room.
+    fn process_waiting(&mut self, runtime: &mut Runtime<'_>) -> Result<()> {
+        loop {
+            if self.paging.every_change {
+                self.process_page_of_steps(runtime)?;
+            } else {
+                self.process_step(runtime)?;
+            }
+            if self.waiting.is_empty() || self.is_emitting() || !runtime.out.has_room()? {
+                return Ok(());
+            }
+        }
+    }
+
+    fn process_step(&mut self, runtime: &mut Runtime<'_>) -> Result<()> {
+        let Some((input, mut steps)) = self.waiting.pop_front() else {
+            return Ok(());
+        };
+        self.run(runtime, |operator, context| {
+            let end = steps.end(context.state.protocol);
+            operator.process(input, steps.take(end)?, context)
+        })?;
+        if !steps.is_empty() {
+            self.waiting.push_front((input, steps));
+        }
+        Ok(())
+    }
+
+    /// Steps of distinct keys can be tiny, so their results are joined into one batch.
+    fn process_page_of_steps(&mut self, runtime: &mut Runtime<'_>) -> Result<()> {
+        let (mut results, mut page) = (
+            Vec::<Batch>::new(),
+            self.open
+                .as_ref()
+                .map_or(Page::new(0), |open| open.1.page()),
+        );
+        while !page.is_full() && !self.waiting.is_empty() && !self.is_emitting() {
+            let known = results.len();
+            self.process_step(&mut Runtime {
+                state: &mut *runtime.state,
+                out: &mut results,
+                now_ms: runtime.now_ms,
+            })?;
+            for rows in &results[known..] {
+                page.add(rows.num_rows(), rows.data_bytes());
+            }
+        }
+        if results.is_empty() {
+            return Ok(());
+        }
+        let joined = Batch::concat(&results)?;
+        drop(results);
+        runtime.out.emit(joined)
+    }
+
+    /// Processes all waiting rows, without regard to room.
+    pub(crate) fn finish_input(&mut self, runtime: &mut Runtime<'_>) -> Result<()> {
+        while !self.waiting.is_empty() {
+            self.emit_more(runtime)?;
+        }
+        Ok(())
+    }
+
+    fn pass_watermark(&mut self, watermark_ms: i64, runtime: &mut Runtime<'_>) -> Result<i64> {
+        let (forwarded_ms, repeats) = self.run(runtime, |operator, context| {
+            Ok((
+                operator.watermark(watermark_ms, context)?,
+                context.repeat_watermark,
+            ))
+        })?;
+        self.repeated_ms = repeats.then_some(watermark_ms);
+        Ok(forwarded_ms)
     }
 
     /// Whether the slots of the cache must stay as they are.
@@ -284,6 +386,13 @@ impl<O: KeyedOperator> Operator for Keyed<O> {
             }
         }
         let mut protocol = Protocol::new(tables, context.memory_bytes);
+        if tables > 0 {
+            (protocol.weights, protocol.cost) =
+                (Weights::restore(&context.restored), self.paging.cost);
+            let keys = context.input_schemas.iter().zip(&self.paging.keys);
+            let keys = keys.map(|(input, key)| KeyEncoder::new(input, &indexes(key)));
+            self.keys = keys.collect::<Result<_>>()?;
+        }
         let mut state = State {
             backend,
             protocol: &mut protocol,
@@ -305,17 +414,37 @@ impl<O: KeyedOperator> Operator for Keyed<O> {
         if batch.num_rows() == 0 {
             return Ok(());
         }
-        let can_hold = self.emptied.is_some();
-        self.run(runtime, |operator, context| {
-            if !can_hold && !operator.held_tables().is_empty() {
-                let message = "an operator received rows after it had emitted its final ones";
-                return Err(Error::Internal(message.to_owned()));
-            }
-            operator.process(input, batch, context)
-        })
+        let Some((operator, protocol, _)) = &mut self.open else {
+            return Err(Error::Internal("an operator was not opened".to_owned()));
+        };
+        if self.emptied.is_none() && !operator.held_tables().is_empty() {
+            let message = "an operator received rows after it had emitted its final ones";
+            return Err(Error::Internal(message.to_owned()));
+        }
+        let (key, every_change) = (self.keys.get(input), self.paging.every_change);
+        key.map_or(Ok(()), |key| protocol.weights.learn(&batch, key))?;
+        if !every_change
+            && !protocol.weighs_rows()
+            && self.waiting.is_empty()
+            && !operator.has_more()
+        {
+            return self.run(runtime, |operator, context| {
+                operator.process(input, batch, context)
+            });
+        }
+        let steps = Steps::new(batch, key, every_change, protocol)?;
+        self.waiting.push_back((input, steps));
+        if self.is_emitting() {
+            return Ok(());
+        }
+        self.process_waiting(runtime)
     }
 
     fn watermark(&mut self, watermark_ms: i64, runtime: &mut Runtime<'_>) -> Result<i64> {
+        // The waiting rows came before it. It is repeated when they are processed.
+        if !self.waiting.is_empty() {
+            return Ok(watermark_ms);
+        }
         self.event_time_ms = self.event_time_ms.max(Some(watermark_ms));
         // Held rows precede the final watermark, or a window would drop them.
         if watermark_ms == i64::MAX && self.emptied.is_some() {
@@ -324,9 +453,7 @@ impl<O: KeyedOperator> Operator for Keyed<O> {
             })?);
             return Ok(watermark_ms);
         }
-        self.run(runtime, |operator, context| {
-            operator.watermark(watermark_ms, context)
-        })
+        self.pass_watermark(watermark_ms, runtime)
     }
 
     fn before_barrier(&mut self) {
@@ -336,16 +463,18 @@ impl<O: KeyedOperator> Operator for Keyed<O> {
     }
 
     fn has_more(&self) -> bool {
-        self.repeats_watermark
-            || self.pass.is_some()
-            || self.open.as_ref().is_some_and(|open| open.0.has_more())
+        self.is_emitting() || !self.waiting.is_empty()
     }
 
     fn emit_more(&mut self, runtime: &mut Runtime<'_>) -> Result<()> {
-        self.repeats_watermark = false;
-        match self.pass.take() {
-            Some(pass) => self.emit_held(pass, runtime),
-            None => self.run(runtime, O::emit_more),
+        if let Some(pass) = self.pass.take() {
+            self.emit_held(pass, runtime)
+        } else if self.open.as_ref().is_some_and(|open| open.0.has_more()) {
+            self.run(runtime, O::emit_more)
+        } else if let Some(watermark_ms) = self.repeated_ms {
+            self.pass_watermark(watermark_ms, runtime).map(drop)
+        } else {
+            self.process_waiting(runtime)
         }
     }
 
@@ -370,6 +499,7 @@ impl<O: KeyedOperator> Operator for Keyed<O> {
     }
 
     fn idle(&mut self, runtime: &mut Runtime<'_>) -> Result<()> {
+        self.finish_input(runtime)?;
         self.run(runtime, O::idle)
     }
 
@@ -378,6 +508,8 @@ impl<O: KeyedOperator> Operator for Keyed<O> {
     }
 
     fn snapshot(&mut self, _: CheckpointId, runtime: &mut Runtime<'_>) -> Result<SnapshotPart> {
+        // An operator in front may have flushed its buffer for this snapshot.
+        self.finish_input(runtime)?;
         let mut states = self.lists.clone();
         if let Some(time_ms) = self.event_time_ms {
             let item = Bytes::copy_from_slice(&time_ms.to_be_bytes());
@@ -385,6 +517,7 @@ impl<O: KeyedOperator> Operator for Keyed<O> {
         }
         self.call(runtime, |operator, context| {
             operator.snapshot(&mut states, context)?;
+            context.state.protocol.weights.put(&mut states);
             let mut tables = operator.tables();
             tables.iter().for_each(|table| table.put_lists(&mut states));
             context.state.begin_snapshot(&mut tables)
@@ -461,10 +594,10 @@ fn restore(
     };
     let (mut cursor, mut has_more) = (Cursor::default(), true);
     while has_more {
-        let (mut keys, page) = (Vec::new(), (WRITE_CHUNK, usize::MAX));
-        has_more = cursor.page(source.table, page, state, &mut |_, key, _| {
+        let (mut keys, mut page, limits) = (Vec::new(), state.page(), (WRITE_CHUNK, usize::MAX));
+        has_more = cursor.page(source.table, limits, state, &mut |_, key, value| {
             keys.push(key.to_vec());
-            Ok(true)
+            Ok(page.admit(value.len()))
         })?;
         operator.derive_timers(&keys, state)?;
         fit(operator, state)?;

@@ -7,14 +7,11 @@
 use std::collections::BTreeMap;
 
 use weir_common::key_group::{KeyGroup, hash_key, key_group_of_hash};
-use weir_common::limits::BATCH_ROWS;
 use weir_dataflow::{OpenContext, Result, StateTable, StateWrites};
 
 use super::{BatchKeys, State, Table};
 use crate::codec::{Reader, VERSION, ordered, put_bytes};
 
-/// Timers that fire together.
-const FIRED_AT_ONCE: usize = if cfg!(test) { 2 } else { BATCH_ROWS };
 /// Timers that are loaded from one key group at once.
 const LOADED_AT_ONCE: usize = if cfg!(test) { 2 } else { 256 };
 /// The memory of a time in a [`Queue`], without its keys.
@@ -101,7 +98,7 @@ impl Timers {
         self.fresh.push(time_ms, key);
     }
 
-    /// Replaces `keys` by those of the earliest timers up to `until_ms`, in time order. Returns `false` if none is due.
+    /// Replaces `keys` by those of a page of the earliest timers up to `until_ms`, in time order. Returns `false` if none is due.
     pub fn take_due(
         &mut self,
         until_ms: i64,
@@ -110,8 +107,8 @@ impl Timers {
     ) -> Result<bool> {
         keys.clear();
         let until_ms = self.load(until_ms, state)?;
-        let mut key = Vec::new();
-        while keys.hashes.len() < FIRED_AT_ONCE
+        let (mut key, mut page) = (Vec::new(), state.page());
+        while !page.is_full()
             && let Some(time_ms) = self.first_ms().filter(|first| *first <= until_ms)
         {
             if self.stored.first_ms() == Some(time_ms) {
@@ -126,6 +123,7 @@ impl Timers {
                 self.fresh.pop(&mut key)?;
             }
             keys.push(&[], &key)?;
+            page.add(1, keys.hashes.last().map_or(0, |hash| state.weight(*hash)));
         }
         Ok(!keys.hashes.is_empty())
     }

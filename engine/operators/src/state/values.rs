@@ -38,8 +38,7 @@ type Entries<V> = Vec<(Vec<u8>, V)>;
 #[derive(Default)]
 pub struct Scan {
     cursor: Cursor,
-    /// The size of the next page, which adapts to that of the entries. 0 before the first.
-    entries: usize,
+    has_started: bool,
 }
 
 impl<V: Value> ValueTable<V> {
@@ -114,22 +113,17 @@ impl<V: Value> ValueTable<V> {
     /// The next page of all keys and values, and whether more follow. This must be the operator's only table, and it must not
     /// change during the scan.
     pub fn scan(&mut self, scan: &mut Scan, state: &mut State<'_>) -> Result<(Entries<V>, bool)> {
-        if scan.entries == 0 {
+        if !std::mem::replace(&mut scan.has_started, true) {
             state.write_all(&mut [self as &mut dyn Table])?;
-            scan.entries = 1;
         }
-        let (mut page, mut bytes) = (Vec::new(), 0);
-        let limits = (scan.entries, usize::MAX);
+        let (mut entries, mut page, limits) = (Vec::new(), state.page(), (WRITE_CHUNK, usize::MAX));
         let has_more = scan
             .cursor
             .page(self.table, limits, state, &mut |_, key, value| {
-                bytes += key.len() + value.len() + size_of::<(Vec<u8>, V)>();
-                page.push((key.to_vec(), V::decode(&mut Reader::new(value)?)?));
-                Ok(true)
+                entries.push((key.to_vec(), V::decode(&mut Reader::new(value)?)?));
+                Ok(page.admit(key.len() + value.len()))
             })?;
-        let fitting = state.page_bytes() * page.len() / bytes.max(1);
-        scan.entries = fitting.min(scan.entries * 8).clamp(1, WRITE_CHUNK);
-        Ok((page, has_more))
+        Ok((entries, has_more))
     }
 
     fn grow(&mut self) {

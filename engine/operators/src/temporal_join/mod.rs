@@ -10,7 +10,7 @@ use std::sync::Arc;
 use arrow::array::{
     ArrayRef, AsArray, Int8Array, Int64Array, RecordBatch, UInt32Array, new_null_array,
 };
-use arrow::compute::{concat_batches, take_record_batch};
+use arrow::compute::take_record_batch;
 use arrow::datatypes::{Int8Type, Int64Type, SchemaRef};
 use bytes::Bytes;
 use datafusion_physical_expr::PhysicalExpr;
@@ -53,6 +53,8 @@ pub struct TemporalJoin {
     versions: Versions,
     next_row: i64,
     watermark_ms: i64,
+    /// The watermark before the one whose rows are being emitted.
+    previous_ms: i64,
     /// By the clock: since when rows wait that the watermark had passed when they came.
     overdue_since_ms: Option<i64>,
     late: LateRows,
@@ -107,6 +109,7 @@ impl KeyedOperator for TemporalJoin {
             versions: Versions::new(&versions, (right_time, spec.newest_only), context)?,
             next_row: next_row(context)?,
             watermark_ms: i64::MIN,
+            previous_ms: i64::MIN,
             overdue_since_ms: None,
             late: if join.kind() == JoinKind::Left {
                 LateRows::padded(&context.info)
@@ -136,10 +139,32 @@ impl KeyedOperator for TemporalJoin {
             false => self.pending.step_towards(watermark_ms),
         };
         context.repeat_watermark = step_ms < watermark_ms;
-        let previous_ms = self.watermark_ms;
-        self.watermark_ms = previous_ms.max(step_ms);
-        self.release(previous_ms, context)?;
+        self.release(step_ms, context)?;
         Ok(watermark_ms)
+    }
+
+    fn has_more(&self) -> bool {
+        self.pending.has_due_rows()
+    }
+
+    fn emit_more(&mut self, context: &mut Context<'_>) -> Result<()> {
+        let order = |rows| {
+            if self.retracts {
+                in_order(&rows)
+            } else {
+                Ok(rows)
+            }
+        };
+        if let Some(rows) = self
+            .pending
+            .take_page(self.watermark_ms, order, &mut context.state)?
+        {
+            self.emit(&rows, self.previous_ms, context)?;
+        }
+        if !self.has_more() {
+            self.versions.found_all(self.watermark_ms);
+        }
+        Ok(())
     }
 
     fn tick(&mut self, context: &mut Context<'_>) -> Result<()> {
@@ -203,22 +228,12 @@ impl TemporalJoin {
         self.pending.add(&waiting, times.values())
     }
 
-    /// Emits the rows that the watermark has passed.
-    fn release(&mut self, previous_ms: i64, context: &mut Context<'_>) -> Result<()> {
+    /// Starts to emit the rows up to `until_ms`.
+    fn release(&mut self, until_ms: i64, context: &mut Context<'_>) -> Result<()> {
         self.overdue_since_ms = None;
-        let taken = self
-            .pending
-            .take_until(self.watermark_ms, &mut context.state)?;
-        if self.retracts && !taken.is_empty() {
-            let rows = concat_batches(&self.waiting, &taken)?;
-            self.emit(&in_order(&rows)?, previous_ms, context)?;
-        } else {
-            taken
-                .iter()
-                .try_for_each(|rows| self.emit(rows, previous_ms, context))?;
-        }
-        self.versions.found_all(self.watermark_ms);
-        Ok(())
+        (self.previous_ms, self.watermark_ms) =
+            (self.watermark_ms, self.watermark_ms.max(until_ms));
+        self.emit_more(context)
     }
 
     /// Left rows whose time has come, with their versions. `previous_ms` is the watermark before this one.

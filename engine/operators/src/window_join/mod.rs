@@ -135,8 +135,9 @@ impl KeyedOperator for WindowJoin {
         let Some(group) = self.sides.iter().filter_map(BufferTable::next_group).min() else {
             return Ok(());
         };
+        let page = context.state.page();
         let read = |side: usize, from| self.sides[side].read_page(group, from, &mut context.state);
-        if !self.joiner.step(&mut self.run, read, context.out)? {
+        if !self.joiner.step(&mut self.run, page, read, context.out)? {
             self.run = Run::default();
             self.sides
                 .iter_mut()

@@ -13,14 +13,14 @@ use datafusion_physical_expr::PhysicalExpr;
 use weir_common::key_group::hash_key;
 use weir_dataflow::key::KeyEncoder;
 use weir_dataflow::{Batch, Output, Result};
+use weir_expr::row_bytes;
 use weir_proto::v1::JoinKind;
 
 use crate::failed_rows::FailedRows;
 use crate::key_table::KeyTable;
-use crate::state::{Page, rows_of};
+use crate::page::Page;
+use crate::state::{RowPage, rows_of};
 
-/// Pairs that are tested and emitted at once.
-const PAIRS: usize = if cfg!(test) { 3 } else { 8192 };
 const NO_ROW: u32 = u32::MAX;
 
 /// Joins two batches.
@@ -49,7 +49,8 @@ pub struct Run {
 
 /// A page of left rows.
 struct Left {
-    page: Page,
+    page: RowPage,
+    sizes: Vec<usize>,
     /// The next right row to pair each row with.
     partners: Vec<u32>,
     /// The first row that may have one.
@@ -58,7 +59,8 @@ struct Left {
 
 /// A page of right rows, with a list of rows for each key.
 struct Right {
-    page: Page,
+    page: RowPage,
+    sizes: Vec<usize>,
     keys: KeyTable,
     first: Vec<u32>,
     next: Vec<u32>,
@@ -93,11 +95,12 @@ impl PairJoiner {
         })
     }
 
-    /// Emits a part of the result. `read` returns a page of a side. Returns whether anything is left.
+    /// Emits up to a `page` of pairs. `read` returns a page of a side. Returns whether anything is left.
     pub fn step(
         &self,
         run: &mut Run,
-        mut read: impl FnMut(usize, u64) -> Result<Page>,
+        page: Page,
+        mut read: impl FnMut(usize, u64) -> Result<RowPage>,
         out: &mut dyn Output,
     ) -> Result<bool> {
         let right = match &mut run.right {
@@ -112,7 +115,7 @@ impl PairJoiner {
             run.left_matched.push(unmatched(&left.page));
         }
         let left_matched = &mut run.left_matched[run.left_page];
-        self.emit_pairs((left, left_matched), right, out)?;
+        self.emit_pairs((left, left_matched), right, page, out)?;
         if left.row < left.partners.len() {
             return Ok(true);
         }
@@ -129,7 +132,7 @@ impl PairJoiner {
         Ok(next.is_some())
     }
 
-    fn index(&self, page: Page) -> Result<Right> {
+    fn index(&self, page: RowPage) -> Result<Right> {
         let encoded = self.encoders[1].encode_batch(&page.rows)?;
         let (rows, is_null) = (
             page.rows.num_rows(),
@@ -143,6 +146,7 @@ impl PairJoiner {
         }
         Ok(Right {
             matched: unmatched(&page),
+            sizes: row_bytes(page.rows.columns(), rows),
             page,
             keys,
             first,
@@ -151,12 +155,13 @@ impl PairJoiner {
     }
 
     /// A key with a NULL finds nothing, because no such key is in the index.
-    fn probe(&self, page: Page, right: &Right) -> Result<Left> {
+    fn probe(&self, page: RowPage, right: &Right) -> Result<Left> {
         let keys = self.encoders[0].encode_batch(&page.rows)?;
         let slots = keys.iter().map(|key| right.keys.find(key, hash_key(key)));
         let partners = slots.map(|slot| slot.map_or(NO_ROW, |slot| right.first[slot as usize]));
         Ok(Left {
             partners: partners.collect(),
+            sizes: row_bytes(page.rows.columns(), page.rows.num_rows()),
             page,
             row: 0,
         })
@@ -167,16 +172,18 @@ impl PairJoiner {
         &self,
         (left, left_matched): (&mut Left, &mut BooleanBufferBuilder),
         right: &mut Right,
+        mut page: Page,
         out: &mut dyn Output,
     ) -> Result<()> {
         let (mut lefts, mut rights) = (Vec::new(), Vec::new());
-        while lefts.len() < PAIRS
+        while !page.is_full()
             && let Some(partner) = left.partners.get_mut(left.row)
         {
             if *partner == NO_ROW {
                 left.row += 1;
                 continue;
             }
+            page.add(1, left.sizes[left.row] + right.sizes[*partner as usize]);
             lefts.push(left.row as u32);
             rights.push(*partner);
             *partner = right.next[*partner as usize];
@@ -234,7 +241,7 @@ impl PairJoiner {
     }
 }
 
-fn unmatched(page: &Page) -> BooleanBufferBuilder {
+fn unmatched(page: &RowPage) -> BooleanBufferBuilder {
     let mut matched = BooleanBufferBuilder::new(page.rows.num_rows());
     matched.append_n(page.rows.num_rows(), false);
     matched

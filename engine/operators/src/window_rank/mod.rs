@@ -1,6 +1,7 @@
 //! Top-N of the rows of a window, emitted when the watermark passes its end.
 //!
-//! The input is insert-only. Rows wait by window as in a window join; now and then those that cannot be among the first any more are dropped.
+//! The input is insert-only. Rows wait by window as in a window join; whenever those of a window have doubled, the ones
+//! that cannot be among the first any more are dropped.
 
 use std::sync::Arc;
 
@@ -22,9 +23,6 @@ use crate::rank::check_start;
 use crate::rank::order::SortOrder;
 use crate::state::{BufferTable, Context, KeyedOperator, Sorter, State, Table, rows_of};
 use crate::window::{WindowClock, is_complete, split_by_window};
-
-/// Rows of a window that came since the last time that is worth looking for rows to drop.
-const PRUNED_ROWS: usize = if cfg!(test) { 8 } else { 16 << 10 };
 
 /// See [`v1::WindowRank`].
 pub struct WindowRank {
@@ -105,10 +103,9 @@ impl KeyedOperator for WindowRank {
                 .progress
                 .not_fired(key.0, rows, self.waiting.keys(), &self.late)?;
             self.waiting.add(key, rows);
-            self.waiting
-                .prune(key, PRUNED_ROWS, &context.state, |rows| {
-                    self.ranking.without_last(rows)
-                })?;
+            self.waiting.prune(key, &mut context.state, |rows| {
+                self.ranking.without_last(rows)
+            })?;
         }
         Ok(())
     }

@@ -5,7 +5,6 @@ use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 
 use weir_common::key_group::KeyGroup;
-use weir_common::limits::BATCH_ROWS;
 use weir_dataflow::{Result, StateTable};
 
 use super::{AggregateTable, DISTINCT, GROUPS, WindowTable};
@@ -69,7 +68,11 @@ impl WindowReader {
                 None => return Ok(None),
             }
         }
-        let end = self.keys.len().min(self.next_slot as usize + BATCH_ROWS) as u32;
+        // The mean accounts for collections of small values.
+        let (mut page, mean) = (state.page(), self.memory() / self.keys.len());
+        let fits = |slot: &u32| page.admit(state.weight(self.keys.hash(*slot)).max(mean));
+        let slots = self.next_slot..self.keys.len() as u32;
+        let end = self.next_slot + slots.take_while(fits).count() as u32;
         Ok(Some(std::mem::replace(&mut self.next_slot, end)..end))
     }
 

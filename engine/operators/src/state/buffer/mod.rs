@@ -5,7 +5,7 @@ mod sorter;
 mod sparse;
 mod time;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use arrow::array::RecordBatch;
 use weir_common::key_group::KeyGroup;
@@ -15,7 +15,7 @@ use weir_layout::tables::Batches;
 
 use super::{State, Table};
 use crate::window::WindowKey;
-pub use rows::Page;
+pub use rows::RowPage;
 use rows::{RowsCodec, WindowRows};
 pub use sorter::Sorter;
 pub use sparse::SparseBuffer;
@@ -25,6 +25,8 @@ pub use time::TimeBuffer;
 pub struct BufferTable {
     codec: RowsCodec,
     windows: BTreeMap<WindowKey, WindowRows>,
+    /// The windows that have rows in memory. There can be many others, which an eviction must not visit.
+    cached: BTreeSet<WindowKey>,
     /// The memory of `windows`.
     bytes: usize,
     /// Windows with frozen rows.
@@ -54,6 +56,7 @@ impl BufferTable {
                 max_parallelism: context.info.max_parallelism,
             },
             windows: BTreeMap::new(),
+            cached: BTreeSet::new(),
             bytes: 0,
             frozen: Vec::new(),
             deleted: StateWrites::default(),
@@ -69,6 +72,7 @@ impl BufferTable {
     pub fn add(&mut self, key: WindowKey, rows: RecordBatch) {
         if rows.num_rows() > 0 {
             self.bytes += self.windows.entry(key).or_default().add(rows);
+            self.cached.insert(key);
         }
     }
 
@@ -77,17 +81,29 @@ impl BufferTable {
         self.windows.keys().next().copied()
     }
 
-    /// Replaces a window's unwritten rows by what `keep` selects, if more than `rows` have arrived since the last time.
+    /// Replaces a window's rows by what `keep` selects, if they have doubled since the last time. All windows together may grow by a
+    /// part of a page before that.
     pub fn prune(
         &mut self,
         key: WindowKey,
-        rows: usize,
-        state: &State<'_>,
+        state: &mut State<'_>,
         keep: impl Fn(&RecordBatch) -> Result<RecordBatch>,
     ) -> Result<()> {
+        let (slack, limit) = (
+            state.page_bytes() / 4 / self.windows.len().max(1),
+            state.budget() / 4,
+        );
+        let Some(window) = self.windows.get(&key).filter(|it| it.has_doubled(slack)) else {
+            return Ok(());
+        };
+        // Stored rows are pruned, too, by deleting them and adding them again.
+        if !window.is_spilled() && window.memory() <= limit {
+            let rows = self.take(key, state)?;
+            self.add(key, rows);
+        }
         if let Some(window) = self.windows.get_mut(&key) {
             self.bytes -= window.memory();
-            window.prune(&self.codec.schema, (rows, state.budget() / 4), keep)?;
+            window.prune(&self.codec.schema, limit, keep)?;
             self.bytes += window.memory();
         }
         Ok(())
@@ -144,7 +160,7 @@ impl BufferTable {
     }
 
     /// A page of the rows that the window being drained has in a key group.
-    pub fn read_page(&self, group: KeyGroup, from: u64, state: &mut State<'_>) -> Result<Page> {
+    pub fn read_page(&self, group: KeyGroup, from: u64, state: &mut State<'_>) -> Result<RowPage> {
         let none = WindowRows::default();
         let rows = self.draining.groups.get(&group).unwrap_or(&none);
         self.codec
@@ -184,6 +200,7 @@ impl BufferTable {
     /// Takes a window out of the cache, and writes what the current snapshot needs of it.
     fn remove(&mut self, key: WindowKey, state: &mut State<'_>) -> Result<WindowRows> {
         let mut window = self.windows.remove(&key).unwrap_or_default();
+        self.cached.remove(&key);
         self.bytes -= window.memory();
         while window.is_frozen() {
             let mut writes = StateWrites::default();
@@ -198,13 +215,15 @@ impl Table for BufferTable {
     fn restore(&mut self, _: &OpenContext, limit: usize, state: &mut State<'_>) -> Result<()> {
         self.windows = self.codec.restore(limit, state)?;
         self.bytes = self.windows.values().map(WindowRows::memory).sum();
+        let cached = self.windows.iter().filter(|(_, it)| it.memory() > 0);
+        self.cached = cached.map(|(key, _)| *key).collect();
         Ok(())
     }
 
     fn freeze(&mut self, _: &mut State<'_>) -> Result<StateWrites> {
-        for (key, window) in &mut self.windows {
-            self.frozen.extend(window.freeze().then_some(*key));
-        }
+        let is_frozen =
+            |key: &&WindowKey| self.windows.get_mut(*key).is_some_and(WindowRows::freeze);
+        self.frozen.extend(self.cached.iter().filter(is_frozen));
         Ok(std::mem::take(&mut self.deleted))
     }
 
@@ -222,12 +241,18 @@ impl Table for BufferTable {
     fn evict(&mut self, share: f64) -> Result<()> {
         let room = (self.bytes as f64 * share) as usize;
         self.bytes = 0;
-        for window in self.windows.values_mut() {
-            match self.bytes + window.memory() <= room {
-                true => self.bytes += window.memory(),
-                false => window.spill(),
+        self.cached.retain(|key| {
+            let Some(window) = self.windows.get_mut(key) else {
+                return false;
+            };
+            let fits = self.bytes + window.memory() <= room;
+            if fits {
+                self.bytes += window.memory();
+            } else {
+                window.spill();
             }
-        }
+            fits
+        });
         Ok(())
     }
 

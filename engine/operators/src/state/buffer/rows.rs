@@ -17,6 +17,7 @@ use weir_dataflow::state::StateRange;
 use weir_dataflow::{Error, Result, StateTable, StateWrites, postponed};
 
 use crate::codec::{Reader, ordered};
+use crate::page::{MAX_PAGE_BYTES, ROW_BYTES};
 use crate::state::State;
 use crate::window::WindowKey;
 
@@ -30,11 +31,8 @@ pub const FIRST: WindowKey = (i64::MIN, i64::MIN);
 /// Leaps end at multiples of this.
 const LEAP: u64 = if cfg!(test) { 8 } else { 1 << 24 };
 
-/// What an operator needs for each row of a page, such as keys and indexes.
-const ROW_BYTES: usize = 64;
-
 /// Some rows of a window, oldest first.
-pub struct Page {
+pub struct RowPage {
     pub rows: RecordBatch,
     /// Where the next page starts. The first starts at 0.
     pub next: Option<u64>,
@@ -53,9 +51,9 @@ pub struct WindowRows {
     /// By key group: below this sequence number rows are in the state only.
     spilled: BTreeMap<KeyGroup, u64>,
     bytes: usize,
-    /// Rows that came since [`Self::prune`] last looked, and how many have to before it looks again.
+    /// The bytes that have arrived since the last [`Self::prune`], and those that it kept.
     unpruned: usize,
-    pruned_at: usize,
+    kept: usize,
     /// So many of `batches` are not pruned again.
     settled: usize,
 }
@@ -65,27 +63,29 @@ impl WindowRows {
     pub fn add(&mut self, batch: RecordBatch) -> usize {
         let bytes = batch.get_array_memory_size();
         self.bytes += bytes;
-        self.unpruned += batch.num_rows();
+        self.unpruned += bytes;
         self.batches.push(batch);
         bytes
     }
 
-    /// If more than `rows` came since the last time (or as many as were kept then): leaves of those that no snapshot has what `keep` makes of them.
-    /// A result of more than `bytes` is not pruned again, because that copies it.
+    /// Whether more has arrived than the last [`Self::prune`] kept, and more than `bytes`.
+    pub fn has_doubled(&self, bytes: usize) -> bool {
+        self.unpruned > bytes.max(self.kept)
+    }
+
+    /// Replaces the rows that no snapshot has by what `keep` selects. A result of more than `bytes` is not pruned again, because
+    /// that copies it.
     pub fn prune(
         &mut self,
         schema: &SchemaRef,
-        (rows, bytes): (usize, usize),
+        bytes: usize,
         keep: impl Fn(&RecordBatch) -> Result<RecordBatch>,
     ) -> Result<()> {
-        if self.unpruned <= rows.max(self.pruned_at) {
-            return Ok(());
-        }
         let from = self.frozen.max(self.saved).max(self.settled);
         let kept = keep(&concat_batches(schema, &self.batches[from..])?)?;
-        (self.unpruned, self.pruned_at) = (0, kept.num_rows());
-        if kept.get_array_memory_size() > bytes {
-            (self.settled, self.pruned_at) = (from + 1, 0);
+        (self.unpruned, self.kept) = (0, kept.get_array_memory_size());
+        if self.kept > bytes {
+            (self.settled, self.kept) = (from + 1, 0);
         }
         self.batches.truncate(from);
         self.batches.push(kept);
@@ -131,18 +131,6 @@ impl WindowRows {
         self.is_frozen()
     }
 
-    /// Where about [`SAVED_ROWS`] of the frozen rows that are not in the state end.
-    fn some_frozen(&self) -> usize {
-        let mut rows = 0;
-        let mut fits = |batch: &&RecordBatch| {
-            let first = rows == 0;
-            rows += batch.num_rows().max(1);
-            first || rows <= SAVED_ROWS
-        };
-        let unsaved = &self.batches[self.saved..self.frozen.max(self.saved)];
-        self.saved + unsaved.iter().take_while(|batch| fits(batch)).count()
-    }
-
     /// Rows of the snapshot are not in the state yet.
     pub fn is_frozen(&self) -> bool {
         self.saved < self.frozen
@@ -183,8 +171,9 @@ impl RowsCodec {
         window: &mut WindowRows,
         writes: &mut StateWrites,
     ) -> Result<()> {
-        let end = window.some_frozen();
-        let unsaved = &window.batches[window.saved..end];
+        let unsaved = &window.batches[window.saved..window.frozen.max(window.saved)];
+        let unsaved = &unsaved[..copied_together(unsaved, SAVED_ROWS)];
+        let end = window.saved + unsaved.len();
         if unsaved.is_empty() {
             return Ok(());
         }
@@ -221,15 +210,12 @@ impl RowsCodec {
             parts.entry(*group).or_default().add_stored(*group, *end);
         }
         // Each original is dropped as soon as it is copied. More key groups need more rows at once, or the parts would be tiny.
-        let (scale, mut rows) = (self.max_parallelism.div_ceil(128) as usize, 0);
-        let (mut some, mut batches) = (Vec::new(), window.batches.into_iter().peekable());
-        while let Some(batch) = batches.next() {
-            rows = batch.num_rows() + if some.is_empty() { 0 } else { rows };
-            some.push(batch);
-            if rows >= SAVED_ROWS * scale || some.len() == 256 * scale || batches.peek().is_none() {
-                for (group, rows) in self.split(&std::mem::take(&mut some))? {
-                    parts.entry(group).or_default().add(rows);
-                }
+        let scale = self.max_parallelism.div_ceil(128) as usize;
+        let mut batches = window.batches.into_iter();
+        while batches.len() > 0 {
+            let count = copied_together(batches.as_slice(), SAVED_ROWS * scale).min(256 * scale);
+            for (group, rows) in self.split(&Vec::from_iter(batches.by_ref().take(count)))? {
+                parts.entry(group).or_default().add(rows);
             }
         }
         Ok(parts)
@@ -253,7 +239,7 @@ impl RowsCodec {
         window: &WindowRows,
         (from, bytes): (u64, usize),
         state: &mut State<'_>,
-    ) -> Result<Page> {
+    ) -> Result<RowPage> {
         let (mut found, mut read, mut next) = (Vec::new(), 0, None);
         for (group, end) in window.spilled.iter().filter(|(_, end)| from < **end) {
             // What came after the spilling may be stored, too, if a snapshot has it.
@@ -286,7 +272,7 @@ impl RowsCodec {
             found.push(batch.clone());
         }
         let rows = concat_batches(&self.schema, &found)?;
-        Ok(Page { rows, next })
+        Ok(RowPage { rows, next })
     }
 
     fn decode(&self, value: &[u8]) -> Result<Vec<RecordBatch>> {
@@ -331,6 +317,19 @@ impl RowsCodec {
         }
         Ok(windows)
     }
+}
+
+/// How many of the first batches have up to `rows` rows, and fit into a page. At least one, if there is one.
+fn copied_together(batches: &[RecordBatch], rows: usize) -> usize {
+    let mut total = (0, 0);
+    let fitting = batches.iter().take_while(|batch| {
+        total = (
+            total.0 + batch.num_rows().max(1),
+            total.1 + batch.get_array_memory_size(),
+        );
+        total.0 <= rows && total.1 <= MAX_PAGE_BYTES
+    });
+    fitting.count().max(1).min(batches.len())
 }
 
 /// At most `limit` stored windows of a key group, starting at `first`, each with a number above those of its entries. Few are read.

@@ -6,12 +6,14 @@
 use std::collections::BTreeMap;
 
 use arrow::array::{BooleanArray, RecordBatch, UInt32Array};
-use arrow::compute::{filter_record_batch, not};
-use weir_dataflow::{Error, OpenContext, Result};
+use arrow::compute::{concat_batches, filter_record_batch, not};
+use weir_dataflow::{Batch, Error, OpenContext, Result};
 use weir_layout::tables::Batches;
 
 use super::BufferTable;
+use crate::page::MAX_PAGE_BYTES;
 use crate::state::State;
+use crate::state::steps::Steps;
 use crate::window::{millis, window_start};
 
 /// Span of a bucket as long as batches do not span many of them.
@@ -30,6 +32,10 @@ pub struct TimeBuffer {
     bucket_ms: i64,
     /// Where the last step towards a watermark ended, if that is not reached yet.
     stepped_ms: Option<i64>,
+    /// The rest of the rows that are due in this step.
+    due: Option<Steps>,
+    /// Whether the rows of one key and time have to be in one page.
+    pub keeps_peers: bool,
 }
 
 impl TimeBuffer {
@@ -46,6 +52,8 @@ impl TimeBuffer {
             time_column,
             bucket_ms: BUCKET_MS,
             stepped_ms: None,
+            due: None,
+            keeps_peers: false,
         })
     }
 
@@ -92,17 +100,78 @@ impl TimeBuffer {
         generations.next_back().map_or((start, 0), |(key, _)| *key)
     }
 
-    /// How far time may go at once on its way to a watermark: over one bucket that is not in memory. All of them may not fit.
+    /// How far time may go at once on its way to a watermark: over a page of buckets, or one that is not in memory.
     pub fn step_towards(&mut self, watermark_ms: i64) -> i64 {
-        let due = self.table.windows.range(..=(watermark_ms, i64::MAX));
-        let spilled = due.filter(|(_, bucket)| bucket.is_spilled());
-        let mut stops = spilled.skip(1).map(|(key, _)| key.0.saturating_sub(1));
-        self.stepped_ms = stops.find(|stop| Some(*stop) > self.stepped_ms);
+        if !self.has_due_rows() {
+            let mut room = MAX_PAGE_BYTES;
+            let due = self.table.windows.range(..=(watermark_ms, i64::MAX));
+            let mut stops = due.filter_map(|(key, bucket)| {
+                let stop = (room == 0).then(|| key.0.saturating_sub(1));
+                room = if bucket.is_spilled() {
+                    0
+                } else {
+                    room.saturating_sub(bucket.memory())
+                };
+                stop
+            });
+            self.stepped_ms = stops.find(|stop| Some(*stop) > self.stepped_ms);
+        }
         self.stepped_ms.unwrap_or(watermark_ms)
     }
 
+    /// Whether [`Self::take_page`] has left rows. They are in no snapshot, so the operator has more to emit until it has taken them.
+    pub fn has_due_rows(&self) -> bool {
+        self.due.is_some()
+    }
+
+    /// The next page of the rows up to `until_ms`. `order` sorts them all before the first page.
+    pub fn take_page(
+        &mut self,
+        until_ms: i64,
+        order: impl FnOnce(RecordBatch) -> Result<RecordBatch>,
+        state: &mut State<'_>,
+    ) -> Result<Option<RecordBatch>> {
+        let mut due = match self.due.take() {
+            Some(due) => due,
+            None => {
+                let taken = self.take_until(until_ms, state)?;
+                if taken.is_empty() {
+                    return Ok(None);
+                }
+                let rows = concat_batches(&self.table.codec.schema, &taken)?;
+                drop(taken);
+                self.steps(order(rows)?, state)?
+            }
+        };
+        let mut end = due.end(state.protocol);
+        if self.keeps_peers && end < due.batch.num_rows() {
+            let times = millis(due.batch.data().column(self.time_column))?;
+            let peers = |row: usize| (times.value(row), due.hashes[row]);
+            let last = peers(end - 1);
+            end += (end..times.len())
+                .take_while(|row| peers(*row) == last)
+                .count();
+        }
+        let rows = due.take(end)?.data().clone();
+        self.due = (!due.is_empty()).then_some(due);
+        Ok(Some(rows))
+    }
+
+    /// If the rows need several pages, peers are moved next to each other.
+    fn steps(&self, rows: RecordBatch, state: &State<'_>) -> Result<Steps> {
+        let steps_of = |rows| Steps::new(rows, Some(self.table.keys()), false, state.protocol);
+        let mut steps = steps_of(Batch::inserts(rows))?;
+        if !self.keeps_peers || steps.end(state.protocol) == steps.batch.num_rows() {
+            return Ok(steps);
+        }
+        let times = millis(steps.batch.data().column(self.time_column))?;
+        let mut order = Vec::from_iter(0..times.len() as u32);
+        order.sort_by_key(|row| (times.value(*row as usize), steps.hashes[*row as usize]));
+        steps_of(steps.batch.take(&order.into())?)
+    }
+
     /// Removes and returns the rows up to a time. Rows of one time are in the order of their arrival.
-    pub fn take_until(&mut self, time_ms: i64, state: &mut State<'_>) -> Result<Vec<RecordBatch>> {
+    fn take_until(&mut self, time_ms: i64, state: &mut State<'_>) -> Result<Vec<RecordBatch>> {
         let due = self.table.windows.range(..=(time_ms, i64::MAX));
         let due: Vec<BucketKey> = due.map(|(key, _)| *key).collect();
         // After a rescale, a bucket can have several generations. Those after a split one move too, to stay after it.
