@@ -1,12 +1,14 @@
 //! Folders of a PARTITIONED BY table, as Hive and Flink name them: `day=2026-01-01/shop=a%2Fb`. Partition columns are in no file.
 
-use std::collections::HashMap;
+use std::collections::hash_map::Entry;
 use std::fmt::Write as _;
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray, UInt32Array, new_null_array};
+use ahash::AHashMap;
+use arrow::array::{ArrayRef, AsArray, UInt32Array, new_null_array};
 use arrow::compute::{CastOptions, cast_with_options, take};
 use arrow::datatypes::{DataType, Field, FieldRef, Schema, SchemaRef};
+use arrow::row::{RowConverter, SortField};
 use weir_connectors_api::columns::partition_place;
 use weir_connectors_formats::column::Column;
 use weir_connectors_formats::parse::TimestampStandard;
@@ -101,46 +103,57 @@ impl Partitioner {
         if self.keys.is_empty() {
             return Ok(vec![("".into(), batch.clone())]);
         }
-        let columns: Vec<(&str, ArrayRef)> = self
-            .keys
+        let keys = batch.data().project(&self.keys)?;
+        let types = keys
+            .columns()
             .iter()
-            .map(|index| {
-                let name = batch.data().schema_ref().field(*index).name().as_str();
-                let column = batch.data().column(*index);
-                Ok((name, cast_with_options(column, &DataType::Utf8, &STRICT)?))
-            })
-            .collect::<Result<_>>()?;
-        let mut rows_of: HashMap<String, Vec<u32>> = HashMap::new();
-        let mut folder = String::new();
-        for row in 0..batch.num_rows() {
-            folder.clear();
-            for (name, values) in &columns {
-                self.append_level(name, text_of(values, row), &mut folder);
-            }
-            match rows_of.get_mut(folder.as_str()) {
-                Some(rows) => rows.push(row as u32),
-                None => drop(rows_of.insert(folder.clone(), vec![row as u32])),
-            }
+            .map(|key| SortField::new(key.data_type().clone()));
+        let encoded = RowConverter::new(types.collect())?.convert_columns(keys.columns())?;
+        // Different keys can have one folder.
+        let (mut by_key, mut by_folder) = (AHashMap::new(), AHashMap::new());
+        let mut rows_of: Vec<Vec<u32>> = Vec::new();
+        for (row, key) in encoded.iter().enumerate() {
+            let index = match by_key.entry(key) {
+                Entry::Occupied(known) => *known.get(),
+                Entry::Vacant(new) => {
+                    let folder = self.folder_at(keys.columns(), row)?;
+                    *new.insert(*by_folder.entry(folder).or_insert_with(|| {
+                        rows_of.push(Vec::new());
+                        rows_of.len() - 1
+                    }))
+                }
+            };
+            rows_of[index].push(row as u32);
         }
-        rows_of
-            .into_iter()
-            .map(|(folder, rows)| {
-                let part = batch.take(&UInt32Array::from(rows))?;
-                let data = part.data().project(&self.rest)?;
-                Ok((folder.into(), part.with_data(data)?))
-            })
-            .collect()
+        let rest = batch.with_data(batch.data().project(&self.rest)?)?;
+        let part = |(folder, index): (String, usize)| {
+            let rows = UInt32Array::from(std::mem::take(&mut rows_of[index]));
+            let part = if rows.len() == rest.num_rows() {
+                rest.clone()
+            } else {
+                rest.take(&rows)?
+            };
+            Ok((folder.into(), part))
+        };
+        by_folder.into_iter().map(part).collect()
+    }
+
+    /// The folder of one row of the partition columns.
+    fn folder_at(&self, keys: &[ArrayRef], row: usize) -> Result<String> {
+        let mut folder = String::new();
+        for (field, key) in self.key_fields.iter().zip(keys) {
+            let text = cast_with_options(&key.slice(row, 1), &DataType::Utf8, &STRICT)?;
+            let text = text.as_string::<i32>().iter().next().flatten();
+            self.append_level(field.name(), text, &mut folder);
+        }
+        Ok(folder)
     }
 
     /// The folder that the sink uses for the partition of an existing file. Other writers spell some values differently: `hr=07`.
     pub(super) fn folder_of(&self, path: &str) -> Option<String> {
-        let mut folder = String::new();
-        for field in &self.key_fields {
-            let value = column(path, field, &self.default_name, 1).ok()?;
-            let text = cast_with_options(&value, &DataType::Utf8, &STRICT).ok()?;
-            self.append_level(field.name(), text_of(&text, 0), &mut folder);
-        }
-        Some(folder)
+        let key = |field: &FieldRef| column(path, field, &self.default_name, 1).ok();
+        let keys: Option<Vec<_>> = self.key_fields.iter().map(key).collect();
+        self.folder_at(&keys?, 0).ok()
     }
 
     /// The folder of the partition with these values as texts.
@@ -168,11 +181,6 @@ impl Partitioner {
             Some(value) => escape(value, folder),
         }
     }
-}
-
-fn text_of(strings: &ArrayRef, row: usize) -> Option<&str> {
-    let strings = strings.as_string::<i32>();
-    strings.is_valid(row).then(|| strings.value(row))
 }
 
 /// What the folders of a file say about a partition column: one value for each of `rows` rows.

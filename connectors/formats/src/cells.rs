@@ -10,8 +10,6 @@ use arrow::datatypes::{
     Time32MillisecondType, TimeUnit, TimestampMicrosecondType, TimestampMillisecondType,
     TimestampNanosecondType, TimestampSecondType,
 };
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use weir_dataflow::{Error, Result, variant};
 
 use super::print;
@@ -111,9 +109,7 @@ impl Cells<'_> {
             Self::Float64(values) => print::double(out, values.value(row)),
             Self::Decimal(values, scale) => print::decimal_plain(out, values.value(row), *scale),
             Self::Text(values) => out.extend_from_slice(values.value(row).as_bytes()),
-            Self::Binary(values) => {
-                out.extend_from_slice(STANDARD.encode(values.value(row)).as_bytes());
-            }
+            Self::Binary(values) => print::base64(out, values.value(row)),
             Self::Date(values) => print::date(out, i64::from(values.value(row))),
             Self::Time(values) => {
                 let ms = values.value(row).unsigned_abs();

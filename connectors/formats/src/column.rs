@@ -3,14 +3,15 @@
 
 use std::sync::Arc;
 
-use arrow::array::Date32Array;
+use ahash::AHashMap;
 use arrow::array::{
     ArrayRef, BinaryArray, BooleanArray, Decimal128Array, DurationMillisecondArray, Float32Array,
     Float64Array, Int8Array, Int16Array, Int32Array, Int64Array, IntervalYearMonthArray, ListArray,
-    MapArray, NullArray, NullBufferBuilder, PrimitiveArray, StringArray, StructArray,
-    Time32MillisecondArray, TimestampMicrosecondArray, TimestampMillisecondArray,
-    TimestampNanosecondArray, TimestampSecondArray,
+    MapArray, NullArray, PrimitiveArray, StringArray, StructArray, Time32MillisecondArray,
+    TimestampMicrosecondArray, TimestampMillisecondArray, TimestampNanosecondArray,
+    TimestampSecondArray,
 };
+use arrow::array::{BooleanBufferBuilder, Date32Array};
 use arrow::buffer::{Buffer, NullBuffer, OffsetBuffer};
 use arrow::datatypes::{
     ArrowPrimitiveType, DataType, Field, FieldRef, Fields, IntervalUnit, TimeUnit,
@@ -71,12 +72,7 @@ impl Texts {
     }
 
     fn take(&mut self) -> (Vec<i32>, Vec<u8>) {
-        // Without a margin, every other batch would double its buffer.
-        let empty = Vec::with_capacity(self.bytes.len() + self.bytes.len() / 16);
-        let room = Vec::with_capacity(self.offsets.len() + self.offsets.len() / 16);
-        let offsets = std::mem::replace(&mut self.offsets, room);
-        self.offsets.push(0);
-        (offsets, std::mem::replace(&mut self.bytes, empty))
+        (taken_offsets(&mut self.offsets), taken_vec(&mut self.bytes))
     }
 }
 
@@ -109,9 +105,11 @@ pub enum Values {
 pub struct Column {
     field: FieldRef,
     length: usize,
-    /// Ends at the last NULL, so that other values cost nothing here.
-    nulls: NullBufferBuilder,
+    /// The rows that are NULL, so that other values cost nothing here.
+    nulls: Vec<u32>,
     pub values: Values,
+    /// Of a ROW: the index of each field.
+    pub(crate) indexes: AHashMap<String, usize>,
     /// A VARIANT, whose values are rows with the JSON text as their only field.
     is_variant: bool,
 }
@@ -155,10 +153,16 @@ impl Column {
                 )));
             }
         };
+        let mut indexes = AHashMap::new();
+        if let Values::Row(fields) = &values {
+            let names = fields.iter().map(|field| field.name().to_owned());
+            indexes.extend(names.zip(0..fields.len()).rev());
+        }
         Ok(Self {
             field: Arc::clone(field),
             length: 0,
-            nulls: NullBufferBuilder::new(1024),
+            nulls: Vec::new(),
+            indexes,
             values,
             is_variant: variant::is_variant(field.data_type()),
         })
@@ -214,10 +218,8 @@ impl Column {
     }
 
     pub fn append_null(&mut self) {
-        self.nulls
-            .append_n_non_nulls(self.length - self.nulls.len());
+        self.nulls.push(self.length as u32);
         self.length += 1;
-        self.nulls.append_null();
         match &mut self.values {
             Values::Null => {}
             Values::Boolean(values) => values.push(false),
@@ -243,9 +245,7 @@ impl Column {
     /// Takes back everything after the first `length` values, also what was appended to `values` without being completed.
     pub fn truncate(&mut self, length: usize) {
         self.length = self.length.min(length);
-        if self.nulls.len() > length {
-            self.nulls.truncate(length);
-        }
+        while self.nulls.pop_if(|row| *row as usize >= length).is_some() {}
         match &mut self.values {
             Values::Null => {}
             Values::Boolean(values) => values.truncate(length),
@@ -283,13 +283,19 @@ impl Column {
     /// The array; the column is empty afterwards.
     pub fn finish(&mut self) -> Result<ArrayRef> {
         let length = std::mem::take(&mut self.length);
-        self.nulls.append_n_non_nulls(length - self.nulls.len());
-        let nulls = self.nulls.finish();
+        let nulls = (!self.nulls.is_empty()).then(|| {
+            let mut valid = BooleanBufferBuilder::new(length);
+            valid.append_n(length, true);
+            for row in self.nulls.drain(..) {
+                valid.set_bit(row as usize, false);
+            }
+            NullBuffer::new(valid.finish())
+        });
         let data_type = self.field.data_type();
         Ok(match &mut self.values {
             Values::Null => Arc::new(NullArray::new(length)),
             Values::Boolean(values) => {
-                Arc::new(BooleanArray::new(std::mem::take(values).into(), nulls))
+                Arc::new(BooleanArray::new(values.drain(..).collect(), nulls))
             }
             Values::Int8(values) => Arc::new(Int8Array::new(taken(values), nulls)),
             Values::Int16(values) => Arc::new(Int16Array::new(taken(values), nulls)),
@@ -335,13 +341,13 @@ impl Column {
                 Arc::new(DurationMillisecondArray::new(taken(values), nulls))
             }
             Values::List(offsets, element) => {
-                let offsets = checked(std::mem::replace(offsets, vec![0]))?;
+                let offsets = checked(taken_offsets(offsets))?;
                 let values = element.finish()?;
                 let field = Arc::clone(&element.field);
                 Arc::new(ListArray::try_new(field, offsets, values, nulls)?)
             }
             Values::Map(offsets, key, value) => {
-                let offsets = checked(std::mem::replace(offsets, vec![0]))?;
+                let offsets = checked(taken_offsets(offsets))?;
                 finish_map(data_type, offsets, key, value, nulls)?
             }
             Values::Row(columns) => {
@@ -362,8 +368,19 @@ impl Column {
 fn taken<T: arrow::datatypes::ArrowNativeType>(
     values: &mut Vec<T>,
 ) -> arrow::buffer::ScalarBuffer<T> {
-    let empty = Vec::with_capacity(values.len() + values.len() / 16);
-    std::mem::replace(values, empty).into()
+    taken_vec(values).into()
+}
+
+/// Leaves room for a similar batch. Without a margin, every other batch would double its buffer.
+fn taken_vec<T>(values: &mut Vec<T>) -> Vec<T> {
+    let room = values.len() + values.len() / 16 + values.len().min(256);
+    std::mem::replace(values, Vec::with_capacity(room))
+}
+
+fn taken_offsets(offsets: &mut Vec<i32>) -> Vec<i32> {
+    let taken = taken_vec(offsets);
+    offsets.push(0);
+    taken
 }
 
 /// Offsets that grew beyond an i32 do not ascend any more.

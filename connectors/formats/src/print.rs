@@ -1,17 +1,30 @@
 //! Values to texts, as Java writes them.
 
-use arrow::datatypes::TimeUnit;
+use std::sync::LazyLock;
 
-fn push_padded(out: &mut Vec<u8>, value: u64, digits: usize) {
-    let mut buffer = itoa::Buffer::new();
-    let text = buffer.format(value).as_bytes();
-    out.extend(std::iter::repeat_n(b'0', digits.saturating_sub(text.len())));
-    out.extend_from_slice(text);
+use arrow::datatypes::TimeUnit;
+use base64::Engine as _;
+use base64::engine::Simd;
+use base64::engine::general_purpose::PAD;
+
+static BASE64: LazyLock<Simd> = LazyLock::new(|| Simd::standard(PAD));
+
+/// The last `N` digits, with zeros in front.
+fn digits<const N: usize>(mut value: u32) -> [u8; N] {
+    let mut digits = [0; N];
+    for digit in digits.iter_mut().rev() {
+        *digit = b'0' + (value % 10) as u8;
+        value /= 10;
+    }
+    digits
 }
 
-fn push_two(out: &mut Vec<u8>, value: u32) {
-    out.push(b'0' + (value / 10) as u8);
-    out.push(b'0' + (value % 10) as u8);
+/// With padding.
+pub(crate) fn base64(out: &mut Vec<u8>, bytes: &[u8]) {
+    let start = out.len();
+    out.resize(start + bytes.len().div_ceil(3) * 4, 0);
+    // It fails only without enough room.
+    let _ = BASE64.encode_slice(bytes, &mut out[start..]);
 }
 
 /// A whole number.
@@ -27,23 +40,26 @@ pub fn date(out: &mut Vec<u8>, days: i64) {
     } else if year > 9999 {
         out.push(b'+');
     }
-    push_padded(out, year.unsigned_abs(), 4);
-    out.push(b'-');
-    push_two(out, month);
-    out.push(b'-');
-    push_two(out, day);
+    match year.unsigned_abs() {
+        year @ ..=9999 => out.extend(digits::<4>(year as u32)),
+        year => integer(out, year),
+    }
+    let ([m1, m2], [d1, d2]) = (digits(month), digits(day));
+    out.extend([b'-', m1, m2, b'-', d1, d2]);
 }
 
 /// `HH:mm:ss` and the fraction without zeros at its end.
 pub fn time(out: &mut Vec<u8>, second_of_day: u32, nanos: u32) {
-    push_two(out, second_of_day / 3600);
-    out.push(b':');
-    push_two(out, second_of_day / 60 % 60);
-    out.push(b':');
-    push_two(out, second_of_day % 60);
+    let parts = [
+        second_of_day / 3600,
+        second_of_day / 60 % 60,
+        second_of_day % 60,
+    ];
+    let [[h1, h2], [m1, m2], [s1, s2]] = parts.map(digits::<2>);
+    out.extend([h1, h2, b':', m1, m2, b':', s1, s2]);
     if nanos > 0 {
         out.push(b'.');
-        push_padded(out, u64::from(nanos), 9);
+        out.extend(digits::<9>(nanos));
         while out.last() == Some(&b'0') {
             out.pop();
         }
@@ -82,13 +98,13 @@ pub fn java_time(out: &mut Vec<u8>, value: i64, unit: TimeUnit, seconds: bool) {
     if nanos > 0 {
         out.push(b'.');
         let fraction = out.len();
-        push_padded(out, u64::from(nanos), 9);
-        let digits = match nanos {
+        out.extend(digits::<9>(nanos));
+        let length = match nanos {
             _ if nanos % 1_000_000 == 0 => 3,
             _ if nanos % 1000 == 0 => 6,
             _ => 9,
         };
-        out.truncate(fraction + digits);
+        out.truncate(fraction + length);
     } else if second_of_day.is_multiple_of(60) && !seconds {
         out.truncate(start + 5);
     }
@@ -107,19 +123,23 @@ pub fn java_timestamp(out: &mut Vec<u8>, value: i64, unit: TimeUnit, zoned: bool
 
 /// `Double.toString`
 pub fn double(out: &mut Vec<u8>, value: f64) {
-    if value.is_finite() {
-        java_float(out, ryu::Buffer::new().format_finite(value));
-    } else {
-        non_finite(out, value.is_nan(), value < 0.0);
-    }
+    floating(out, value);
 }
 
 /// `Float.toString`
 pub fn float(out: &mut Vec<u8>, value: f32) {
-    if value.is_finite() {
-        java_float(out, ryu::Buffer::new().format_finite(value));
+    floating(out, value);
+}
+
+/// Takes ryu's shortest digits and sets point and exponent where Java does: plain from 10^-3 up to 10^7, else with an exponent.
+fn floating(out: &mut Vec<u8>, value: impl ryu::Float + Into<f64>) {
+    let (wide, mut buffer): (f64, _) = (value.into(), ryu::Buffer::new());
+    if !wide.is_finite() {
+        non_finite(out, wide.is_nan(), wide < 0.0);
+    } else if wide == 0.0 || (1e-3..1e7).contains(&wide.abs()) {
+        out.extend_from_slice(buffer.format_finite(value).as_bytes());
     } else {
-        non_finite(out, value.is_nan(), value < 0.0);
+        scientific(out, buffer.format_finite(value));
     }
 }
 
@@ -131,56 +151,33 @@ fn non_finite(out: &mut Vec<u8>, is_nan: bool, is_negative: bool) {
     });
 }
 
-/// Takes ryu's shortest digits and sets point and exponent where Java does: plain from 10^-3 up to 10^7, else with an exponent.
-fn java_float(out: &mut Vec<u8>, shortest: &str) {
+/// Ryu writes some of these numbers without an exponent.
+fn scientific(out: &mut Vec<u8>, shortest: &str) {
     let (mantissa, exponent) = match shortest.split_once('e') {
         Some((mantissa, exponent)) => (mantissa, exponent.parse::<i32>().unwrap_or(0)),
         None => (shortest, 0),
     };
-    let unsigned = mantissa.trim_start_matches('-');
-    if unsigned.len() < mantissa.len() {
+    let point = mantissa.find('.').unwrap_or(mantissa.len());
+    let significant = mantissa.trim_start_matches(['-', '0', '.']);
+    let first = mantissa.len() - significant.len();
+    if mantissa.starts_with('-') {
         out.push(b'-');
     }
-    let (whole, fraction) = unsigned.split_once('.').unwrap_or((unsigned, ""));
-    let mut digits: Vec<u8> = whole.bytes().chain(fraction.bytes()).collect();
-    let zeros = digits.iter().take_while(|digit| **digit == b'0').count();
-    // The value is 0.DIGITS * 10^point.
-    let mut point = whole.len() as i32 + exponent;
-    if zeros == digits.len() {
-        out.extend_from_slice(b"0.0");
-        return;
-    }
-    digits.drain(..zeros);
-    point -= zeros as i32;
-    while digits.len() > 1 && digits.last() == Some(&b'0') {
-        digits.pop();
-    }
-    if (-2..=7).contains(&point) {
-        push_plain(out, &digits, point);
-    } else {
-        push_plain(out, &digits, 1);
-        out.push(b'E');
-        integer(out, point - 1);
-    }
-}
-
-fn push_plain(out: &mut Vec<u8>, digits: &[u8], point: i32) {
-    let whole = point.max(0) as usize;
-    if whole == 0 {
-        out.push(b'0');
-    }
-    for index in 0..whole {
-        out.push(digits.get(index).copied().unwrap_or(b'0'));
-    }
-    out.push(b'.');
-    out.extend(std::iter::repeat_n(
-        b'0',
-        point.min(0).unsigned_abs() as usize,
-    ));
-    match digits.get(whole..) {
-        Some(rest) if !rest.is_empty() => out.extend_from_slice(rest),
-        _ => out.push(b'0'),
-    }
+    let mut digits = significant
+        .trim_end_matches(['0', '.'])
+        .bytes()
+        .filter(u8::is_ascii_digit);
+    out.extend([
+        digits.next().unwrap_or(b'0'),
+        b'.',
+        digits.next().unwrap_or(b'0'),
+    ]);
+    out.extend(digits);
+    out.push(b'E');
+    integer(
+        out,
+        exponent + point as i32 - first as i32 - i32::from(first < point),
+    );
 }
 
 /// `BigDecimal.toPlainString`
@@ -263,6 +260,9 @@ mod tests {
             (0.001, "0.001"),
             (0.000_999, "9.99E-4"),
             (1e21, "1.0E21"),
+            (-1.5e15, "-1.5E15"),
+            (-0.000_01, "-1.0E-5"),
+            (-1.25e-7, "-1.25E-7"),
             (1.0e-300, "1.0E-300"),
             (0.1 + 0.2, "0.30000000000000004"),
             (f64::NAN, "NaN"),
@@ -273,6 +273,7 @@ mod tests {
         }
         assert_eq!(text(|out| float(out, 3.4e38)), "3.4E38");
         assert_eq!(text(|out| float(out, 0.1)), "0.1");
+        assert_eq!(text(|out| float(out, 0.001)), "0.001");
     }
 
     #[test]

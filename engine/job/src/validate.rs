@@ -14,7 +14,8 @@ use weir_proto::{JOB_GRAPH_VERSION, v1};
 const VERTICES_MAX: usize = 1000;
 const EDGES_MAX: usize = 10_000;
 const SUBTASKS_MAX: u64 = 20_000;
-const NAME_BYTES_MAX: usize = 4096;
+/// Of a job's name.
+pub const NAME_BYTES_MAX: usize = 4096;
 
 /// What is wrong with a graph, in one sentence.
 pub type Refusal = String;

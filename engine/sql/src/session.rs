@@ -14,6 +14,7 @@ use sqlparser::tokenizer::Location;
 use weir_common::local_paths::LocalPaths;
 use weir_common::settings::{FORCE_RECOMPILE, PARALLELISM, RESTORE_PATH};
 use weir_connectors_api::ConnectorRegistry;
+use weir_job::validate::NAME_BYTES_MAX;
 use weir_proto::v1::{BatchPlan, CatalogChange, JobGraph};
 use weir_upgrade::EARLIER_BATCH_PLANS;
 
@@ -492,7 +493,7 @@ impl Session {
         }))
     }
 
-    /// 'pipeline.name', or Flink's: "insert-into_default_catalog.default_database.t".
+    /// 'pipeline.name', or Flink's: "insert-into_default_catalog.default_database.t". One that would be refused is shortened.
     fn job_name<'a>(
         &self,
         statements: impl IntoIterator<Item = (&'a Catalog, &'a [Insert])>,
@@ -506,7 +507,12 @@ impl Session {
                 target.map_or_else(|_| String::new(), |path| path.to_string())
             })
         });
-        format!("insert-into_{}", targets.collect::<Vec<_>>().join(","))
+        let targets = Vec::from_iter(targets);
+        let name = format!("insert-into_{}", targets.join(","));
+        if name.len() <= NAME_BYTES_MAX {
+            return name;
+        }
+        format!("{name:.100}... ({} INSERTs)", targets.len())
     }
 }
 

@@ -383,6 +383,23 @@ fn each_of_flinks_statements_works_or_is_refused_by_name() {
 }
 
 #[test]
+fn a_generated_job_name_that_is_too_long_is_shortened() {
+    let inserts = "INSERT INTO s VALUES (1);".repeat(300);
+    let script = format!(
+        "CREATE TABLE s (a INT) WITH ('connector' = 'blackhole'); EXECUTE STATEMENT SET BEGIN {inserts} END"
+    );
+    let Ok(StatementResult::Job(job)) = run(&mut session(), &script) else {
+        panic!("the statement set is not planned");
+    };
+    let name = job.graph.name;
+    assert!(
+        name.starts_with("insert-into_default_catalog.") && name.len() < 200,
+        "{name}"
+    );
+    assert!(name.ends_with("... (300 INSERTs)"), "{name}");
+}
+
+#[test]
 fn a_batch_job_writes_final_rows_of_tables_that_end() {
     let tables = "CREATE TABLE words (word STRING) WITH ('connector' = 'filesystem', 'path' = '/tmp/words', 'format' = 'json');
         CREATE TABLE counts (word STRING, n BIGINT) WITH ('connector' = 'filesystem', 'path' = '/tmp/counts', 'format' = 'json');";

@@ -13,6 +13,8 @@ const COLUMN_WIDTH_MIN: usize = 10;
 const SHORT_VALUE_WIDTH: usize = 32;
 /// One border and two spaces per column.
 const COLUMN_OVERHEAD: usize = 3;
+/// `comfy_table` takes several hundred bytes for a cell, so it gets this many rows at a time.
+const PAGE_ROWS: usize = 10_000;
 
 pub fn text(cell: &Option<String>) -> &str {
     cell.as_deref().unwrap_or("NULL")
@@ -47,8 +49,8 @@ fn new_table<T: ToString>(header: impl IntoIterator<Item = T>) -> Table {
     table
 }
 
-fn squeezed(content: u16) -> usize {
-    usize::from(content).clamp(1, COLUMN_WIDTH_MIN)
+fn squeezed(content: impl Into<usize>) -> usize {
+    content.into().clamp(1, COLUMN_WIDTH_MIN)
 }
 
 fn fit(table: &mut Table, width: usize) {
@@ -70,10 +72,9 @@ fn fit(table: &mut Table, width: usize) {
 }
 
 /// How many of the first columns stay readable within `width`; at least one.
-fn readable_columns(table: &Table, width: usize) -> usize {
+fn readable_columns(contents: Vec<impl Into<usize> + Copy>, width: usize) -> usize {
     let mut used = 1;
-    let widths = table.column_max_content_widths().into_iter();
-    let fitting = widths.take_while(|content| {
+    let fitting = contents.into_iter().take_while(|content| {
         used += squeezed(*content) + COLUMN_OVERHEAD;
         used <= width
     });
@@ -83,20 +84,70 @@ fn readable_columns(table: &Table, width: usize) -> usize {
 /// A table with every value in full. Within a terminal's `width` cells wrap, and if there are too
 /// many columns for that, the rows become vertical records.
 pub fn table(columns: &[String], rows: &[&Row], width: Option<usize>) -> String {
-    let Some(width) = width else {
-        let mut table = new_table(columns);
-        table.add_rows(rows.iter().map(|row| row.iter().map(text)));
-        return format!("{table}\n");
+    let header: Row = columns.iter().cloned().map(Some).collect();
+    let shown = |line| match width {
+        Some(_) => one_line(line),
+        None => Cow::Borrowed(line),
     };
-    let mut table = new_table(columns.iter().map(|name| one_line(name)));
+    let mut widths = vec![1; columns.len()];
+    for row in rows.iter().copied().chain([&header]) {
+        for (widest, cell) in widths.iter_mut().zip(row) {
+            let lines = text(cell).split('\n').map(|line| shown(line).width());
+            *widest = lines.fold(*widest, usize::max);
+        }
+    }
+    let needed: usize = widths.iter().map(|width| width + COLUMN_OVERHEAD).sum();
+    if let Some(width) = width.filter(|width| needed >= *width) {
+        if readable_columns(widths, width) < columns.len() {
+            return records(columns, rows);
+        }
+        return wrapped(columns, rows, width);
+    }
+    let rule = |fill: &str, joint: &str| {
+        let cells = widths.iter().map(|width| fill.repeat(width + 2));
+        format!("+{}+\n", Vec::from_iter(cells).join(joint))
+    };
+    let mut table = rule("-", "+");
+    push_row(&mut table, &header, &widths, shown);
+    table += &rule("=", "=");
     for row in rows {
-        table.add_row(row.iter().map(|cell| multi_line(text(cell), "\n")));
+        push_row(&mut table, row, &widths, shown);
     }
-    if readable_columns(&table, width) < columns.len() {
-        return records(columns, rows);
+    table + &rule("-", "+")
+}
+
+/// Takes as many lines as the tallest cell has.
+fn push_row<'a>(
+    table: &mut String,
+    row: &'a Row,
+    widths: &[usize],
+    shown: impl Fn(&'a str) -> Cow<'a, str>,
+) {
+    let mut cells = Vec::from_iter(row.iter().map(|cell| text(cell).split('\n').peekable()));
+    while cells.iter_mut().any(|lines| lines.peek().is_some()) {
+        for (lines, width) in cells.iter_mut().zip(widths) {
+            let line = shown(lines.next().unwrap_or_default());
+            table.extend(["| ", &line]);
+            table.extend(std::iter::repeat_n(' ', width + 1 - line.width()));
+        }
+        table.push_str("|\n");
     }
-    fit(&mut table, width);
-    format!("{table}\n")
+}
+
+/// One table for each page of rows.
+fn wrapped(columns: &[String], rows: &[&Row], width: usize) -> String {
+    let page = |start: usize| {
+        let mut table = new_table(columns.iter().map(|name| one_line(name)));
+        for row in rows[start..].iter().take(PAGE_ROWS) {
+            table.add_row(row.iter().map(|cell| multi_line(text(cell), "\n")));
+        }
+        fit(&mut table, width);
+        format!("{table}\n")
+    };
+    (0..rows.len().max(1))
+        .step_by(PAGE_ROWS)
+        .map(page)
+        .collect()
 }
 
 /// A table with one line per row, and the number of leading columns that it has room for.
@@ -114,7 +165,7 @@ pub fn truncated_table(columns: &[String], rows: &[&Row], width: usize) -> (Vec<
         }
         table
     };
-    let count = readable_columns(&build(columns.len()), width);
+    let count = readable_columns(build(columns.len()).column_max_content_widths(), width);
     let mut table = build(count);
     fit(&mut table, width);
     (table.lines().collect(), count)
@@ -178,6 +229,23 @@ mod tests {
                     assert!(fits || (shown < count && full.starts_with("-[")), "{full}");
                 }
             }
+        }
+    }
+
+    #[test]
+    fn a_table_that_fits_looks_like_one_that_wraps() {
+        let columns = ["a", "", "long name"].map(str::to_owned);
+        let cells = [
+            [Some("日本"), Some(""), None],
+            [Some("x\n\ty\n"), Some(""), Some("1")],
+        ];
+        let rows = cells.map(|row| Vec::from(row.map(|cell| cell.map(str::to_owned))));
+        for rows in [&rows[..], &[]] {
+            let rows = Vec::from_iter(rows);
+            assert_eq!(
+                table(&columns, &rows, Some(80)),
+                wrapped(&columns, &rows, 80)
+            );
         }
     }
 

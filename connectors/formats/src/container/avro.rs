@@ -1,22 +1,24 @@
 //! Avro object container files (Avro 1.11.1, «Object Container Files»).
 
 use std::fs::File;
-use std::io::{BufWriter, Write};
+use std::io::Write as _;
 use std::ops::Range;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
-use arrow_avro::writer::format::AvroOcfFormat;
-use arrow_avro::writer::{Writer as RowWriter, WriterBuilder};
+use arrow_avro::compression::CompressionCodec;
+use arrow_avro::writer::format::{AvroBinaryFormat, AvroFormat as _, AvroOcfFormat};
+use arrow_avro::writer::{Encoder, WriterBuilder};
 use weir_common::limits::BATCH_ROWS;
 use weir_dataflow::{Error, Result};
 
 use super::super::avro::{AvroDecoder, AvroOptions, encodable, file_schema};
-use super::blocks::Blocks;
+use super::blocks::{Blocks, put_block};
 use super::{FileRows, Rows, failed, until_error};
 use crate::conform::Misfit;
+
+/// Blocks are written to the file once they have this size together.
+const PENDING_BYTES: usize = 256 << 10;
 
 /// The options `avro.*` as far as they are about files.
 #[derive(Debug, Clone)]
@@ -49,19 +51,20 @@ impl AvroFiles {
     pub(super) fn create(&self, file: File, schema: &SchemaRef) -> Result<Box<Writer>> {
         self.check(schema)?;
         let schema = file_schema(schema, self.0.mapping);
-        let bytes = Arc::new(AtomicU64::new(0));
-        let out = Counted {
-            file: BufWriter::with_capacity(1 << 20, file),
-            bytes: Arc::clone(&bytes),
-        };
-        let rows = WriterBuilder::new(schema.as_ref().clone())
-            .with_compression(self.0.codec)
-            .build::<_, AvroOcfFormat>(out)
-            .map_err(|error| failed("avro", error))?;
+        let (mut format, mut pending) = (AvroOcfFormat::default(), Vec::new());
+        let rows = WriterBuilder::new(schema.as_ref().clone()).build_encoder::<AvroBinaryFormat>();
+        let rows = rows.map_err(|error| failed("avro", error))?;
+        // The encoder has derived the Avro schema.
+        let started = format.start_stream(&mut pending, &rows.schema(), self.0.codec);
+        started.map_err(|error| failed("avro", error))?;
         Ok(Box::new(Writer {
-            schema,
             rows,
-            bytes,
+            schema,
+            format,
+            codec: self.0.codec,
+            file,
+            pending,
+            written: 0,
         }))
     }
 }
@@ -158,45 +161,48 @@ impl Reader {
 
 pub struct Writer {
     schema: SchemaRef,
-    rows: RowWriter<Counted, AvroOcfFormat>,
-    /// Of `rows`, which lets nobody look at what it writes to.
-    bytes: Arc<AtomicU64>,
+    rows: Encoder,
+    format: AvroOcfFormat,
+    codec: Option<CompressionCodec>,
+    file: File,
+    pending: Vec<u8>,
+    written: u64,
 }
 
 impl Writer {
     pub(super) fn write(&mut self, rows: &RecordBatch) -> Result<()> {
         let rows = encodable(rows, &self.schema)?;
         self.rows
-            .write(&rows)
-            .map_err(|error| failed("avro", error))
+            .encode(&rows)
+            .map_err(|error| failed("avro", error))?;
+        let records = self.rows.flush();
+        put_block(
+            &mut self.pending,
+            rows.num_rows(),
+            records.bytes(),
+            self.codec,
+        )
+        .map_err(|error| failed("avro", error))?;
+        self.pending
+            .extend(self.format.sync_marker().into_iter().flatten());
+        if self.pending.len() >= PENDING_BYTES {
+            self.flush()?;
+        }
+        Ok(())
     }
 
     pub(super) fn bytes(&self) -> u64 {
-        self.bytes.load(Ordering::Relaxed)
+        self.written + self.pending.len() as u64
     }
 
     pub(super) fn finish(mut self) -> Result<()> {
-        self.rows.finish().map_err(|error| failed("avro", error))?;
-        let mut out = self.rows.into_inner();
-        out.flush()
-            .map_err(|error| Error::io("cannot write a file of format 'avro'", error))
-    }
-}
-
-/// A file that knows how much was written.
-struct Counted {
-    file: BufWriter<File>,
-    bytes: Arc<AtomicU64>,
-}
-
-impl Write for Counted {
-    fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
-        let written = self.file.write(bytes)?;
-        self.bytes.fetch_add(written as u64, Ordering::Relaxed);
-        Ok(written)
+        self.flush()
     }
 
-    fn flush(&mut self) -> std::io::Result<()> {
-        self.file.flush()
+    fn flush(&mut self) -> Result<()> {
+        self.written = self.bytes();
+        let written = self.file.write_all(&self.pending);
+        self.pending.clear();
+        written.map_err(|error| Error::io("cannot write a file of format 'avro'", error))
     }
 }

@@ -1,4 +1,5 @@
 //! The data blocks of an Avro object container file. arrow-avro's reader decodes them itself, but records must be pruned first.
+//! Its writer spends more time on Snappy's checksum than on encoding and compressing.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom};
@@ -6,7 +7,7 @@ use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom};
 use arrow_avro::compression::CompressionCodec;
 use arrow_avro::reader::read_header_info;
 
-use crate::avro::binary::take_long;
+use crate::avro::binary::{put_bytes, put_long, take_long};
 
 /// Limits the memory for one block, before and after decompression.
 const MAX_BLOCK_BYTES: u64 = 1 << 30;
@@ -102,6 +103,41 @@ impl Blocks {
     }
 }
 
+/// Appends a block of `count` records, without its sync marker.
+pub(super) fn put_block(
+    out: &mut Vec<u8>,
+    count: usize,
+    records: &[u8],
+    codec: Option<CompressionCodec>,
+) -> io::Result<()> {
+    let mut stored = Vec::new();
+    match codec {
+        None => stored.extend_from_slice(records),
+        Some(CompressionCodec::Snappy) => {
+            stored = snap::raw::Encoder::new().compress_vec(records)?;
+            stored.extend(checksum(records));
+        }
+        Some(CompressionCodec::Deflate) => {
+            flate2::bufread::DeflateEncoder::new(records, Default::default())
+                .read_to_end(&mut stored)?;
+        }
+        Some(CompressionCodec::ZStandard) => stored = zstd::encode_all(records, 0)?,
+        Some(CompressionCodec::Bzip2) => {
+            bzip2::bufread::BzEncoder::new(records, Default::default()).read_to_end(&mut stored)?;
+        }
+        Some(CompressionCodec::Xz) => return Err(invalid("the Avro codec 'xz' is not supported")),
+    }
+    put_long(out, count as i64);
+    put_bytes(out, &stored);
+    Ok(())
+}
+
+fn checksum(records: &[u8]) -> [u8; 4] {
+    let mut checksum = flate2::Crc::new();
+    checksum.update(records);
+    checksum.sum().to_be_bytes()
+}
+
 fn check_size(bytes: usize) -> io::Result<()> {
     match bytes as u64 > MAX_BLOCK_BYTES {
         true => Err(invalid("a block is larger than 1 GiB")),
@@ -117,10 +153,7 @@ fn snappy(stored: &[u8], out: &mut Vec<u8>) -> io::Result<()> {
     check_size(length)?;
     out.resize(length, 0);
     snap::raw::Decoder::new().decompress(compressed, out)?;
-    let mut checksum = flate2::Crc::new();
-    checksum.update(out);
-    match checksum.sum() == u32::from_be_bytes(*expected) {
-        true => Ok(()),
-        false => Err(damaged()),
-    }
+    (checksum(out) == *expected)
+        .then_some(())
+        .ok_or_else(damaged)
 }

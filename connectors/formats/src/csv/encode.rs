@@ -56,16 +56,16 @@ impl CsvEncoder {
         })
     }
 
-    /// `text` is a buffer.
     fn write_cell(
         &self,
         out: &mut Vec<u8>,
         (index, column): (usize, &Column<'_>),
         row: usize,
-        text: &mut Vec<u8>,
+        scratch: &mut Vec<u8>,
     ) -> Written {
-        text.clear();
-        write_value(text, column, row, &self.options)?;
+        let start = out.len();
+        write_value(out, column, row, &self.options)?;
+        let text = &out[start..];
         let is_number = matches!(
             column.cells,
             Cells::Exact(_) | Cells::Float32(_) | Cells::Float64(_) | Cells::Decimal(..)
@@ -80,10 +80,13 @@ impl CsvEncoder {
             Some(quote) if text.is_empty() && (resembles_null || self.hides_empty_field) => {
                 out.extend([quote, quote])
             }
-            _ if is_plain => out.extend_from_slice(text),
-            Some(quote) if self.needs_quotes(text) => self.write_quoted(out, text, quote),
-            Some(_) => out.extend_from_slice(text),
-            None => self.write_unquoted(out, text, index == 0)?,
+            _ if is_plain => {}
+            Some(quote) if self.needs_quotes(text) => self.quote(out, start, quote, scratch),
+            Some(_) => {}
+            None => {
+                let text = cut_off(out, start, scratch);
+                self.write_unquoted(out, text, index == 0)?;
+            }
         }
         Ok(())
     }
@@ -150,11 +153,16 @@ impl CsvEncoder {
     }
 
     fn needs_quotes(&self, text: &[u8]) -> bool {
+        let escape = self.options.escape.map(char::from);
+        let is_unsafe = |character: char| character < self.min_safe || Some(character) == escape;
+        if text.is_ascii() {
+            return text.len() > MAX_UNQUOTED
+                || text.iter().any(|byte| is_unsafe(char::from(*byte)))
+                || self.is_comment(text);
+        }
         let Ok(text) = std::str::from_utf8(text) else {
             return true;
         };
-        let escape = self.options.escape.map(char::from);
-        let is_unsafe = |character: char| character < self.min_safe || Some(character) == escape;
         // Java counts UTF-16 units.
         text.encode_utf16().take(MAX_UNQUOTED + 1).count() > MAX_UNQUOTED
             || text.contains(is_unsafe)
@@ -163,16 +171,27 @@ impl CsvEncoder {
             || text.starts_with('\u{feff}')
     }
 
-    fn write_quoted(&self, out: &mut Vec<u8>, text: &[u8], quote: u8) {
-        out.push(quote);
-        for byte in text {
-            if *byte == quote || Some(*byte) == self.options.escape {
+    /// Quotes the field that begins at `start`.
+    fn quote(&self, out: &mut Vec<u8>, start: usize, quote: u8, scratch: &mut Vec<u8>) {
+        let escape = self.options.escape.unwrap_or(quote);
+        if let Some(first) = memchr2(quote, escape, &out[start..]) {
+            for byte in cut_off(out, start + first, scratch) {
+                if *byte == quote || *byte == escape {
+                    out.push(*byte);
+                }
                 out.push(*byte);
             }
-            out.push(*byte);
         }
+        out.insert(start, quote);
         out.push(quote);
     }
+}
+
+/// Moves the end of `out` to `scratch`.
+fn cut_off<'a>(out: &mut Vec<u8>, start: usize, scratch: &'a mut Vec<u8>) -> &'a [u8] {
+    scratch.clear();
+    scratch.extend(out.drain(start..));
+    scratch
 }
 
 /// Appends a field or an element without quotes.
@@ -248,19 +267,21 @@ fn write_elements<'c, 'a: 'c>(
 impl Encoder for CsvEncoder {
     fn encode(&mut self, batch: &Batch, out: &mut EncodedRecords) -> Result<()> {
         let columns = columns_of(batch)?;
-        let mut text = std::mem::take(&mut self.scratch);
+        let mut scratch = std::mem::take(&mut self.scratch);
         for row in 0..batch.num_rows() {
             for (index, column) in columns.iter().enumerate() {
                 if index > 0 {
-                    out.bytes
-                        .extend_from_slice(self.options.delimiter.as_bytes());
+                    match self.options.delimiter.as_bytes() {
+                        [byte] => out.bytes.push(*byte),
+                        bytes => out.bytes.extend_from_slice(bytes),
+                    }
                 }
-                self.write_cell(&mut out.bytes, (index, column), row, &mut text)
+                self.write_cell(&mut out.bytes, (index, column), row, &mut scratch)
                     .map_err(|ambiguity| self.refusal(index, ambiguity))?;
             }
             out.ends.push(out.bytes.len());
         }
-        self.scratch = text;
+        self.scratch = scratch;
         Ok(())
     }
 }

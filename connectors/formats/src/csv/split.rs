@@ -1,5 +1,7 @@
 //! A line to its fields.
 
+use memchr::{memchr2, memchr3};
+
 use super::options::CsvOptions;
 
 /// The fields of one record; reused from record to record.
@@ -34,37 +36,40 @@ impl Fields {
         self.ends.clear();
         let mut rest = text;
         loop {
-            let quote = options.quote.map(char::from);
-            rest = match quote.filter(|quote| rest.starts_with(*quote)) {
+            rest = match options.quote.filter(|quote| starts_with(rest, &[*quote])) {
                 Some(quote) => self.quoted(text, &rest[1..], quote, options)?,
                 None => self.plain(rest, options),
             };
             self.ends.push(self.text.len());
-            match rest.strip_prefix(options.delimiter.as_str()) {
-                Some(next) => rest = next,
-                None if is_line_end(rest) => return Ok(next_line(rest)),
-                None => {
-                    let at = text.len() - rest.len();
-                    return Err(format!(
-                        "byte {at}: expected a delimiter after the closing quote"
-                    ));
-                }
+            if starts_with(rest, options.delimiter.as_bytes()) {
+                rest = &rest[options.delimiter.len()..];
+            } else if is_line_end(rest) {
+                return Ok(next_line(rest));
+            } else {
+                let at = text.len() - rest.len();
+                return Err(format!(
+                    "byte {at}: expected a delimiter after the closing quote"
+                ));
             }
         }
     }
 
     /// Up to the delimiter or the end of the line, which is left in the rest.
     fn plain<'a>(&mut self, mut rest: &'a str, options: &CsvOptions) -> &'a str {
-        let delimiter = options.delimiter.as_str();
-        let first = delimiter.bytes().next().unwrap_or(b',');
-        let escape = options.escape.unwrap_or(first);
+        let delimiter = options.delimiter.as_bytes();
+        let first = delimiter.first().copied().unwrap_or(b',');
         loop {
-            let is_special =
-                |byte| matches!(byte, b'\n' | b'\r') || byte == first || byte == escape;
-            let end = rest.bytes().position(is_special).unwrap_or(rest.len());
+            let mut bytes = rest.bytes();
+            let end = match options.escape {
+                None => memchr3(b'\n', b'\r', first, rest.as_bytes()),
+                Some(escape) => {
+                    bytes.position(|byte| [b'\n', b'\r', first, escape].contains(&byte))
+                }
+            };
+            let end = end.unwrap_or(rest.len());
             self.text.push_str(&rest[..end]);
             rest = &rest[end..];
-            if is_line_end(rest) || rest.starts_with(delimiter) {
+            if is_line_end(rest) || starts_with(rest, delimiter) {
                 return rest;
             }
             rest = self.character(rest, options.escape.map(char::from));
@@ -94,36 +99,39 @@ impl Fields {
         &mut self,
         line: &str,
         text: &'a str,
-        quote: char,
+        quote: u8,
         options: &CsvOptions,
     ) -> Result<&'a str, String> {
-        let escape = options.escape.map(char::from);
         let mut rest = text;
         loop {
-            let special = |character| character == quote || Some(character) == escape;
-            let Some(at) = rest.find(special) else {
+            let Some(at) = memchr2(quote, options.escape.unwrap_or(quote), rest.as_bytes()) else {
                 let at = line.len() - text.len();
                 return Err(format!("byte {at}: unterminated quoted field"));
             };
             self.text.push_str(&rest[..at]);
             rest = &rest[at..];
-            if !rest.starts_with(quote) {
-                rest = self.character(rest, escape);
+            if !starts_with(rest, &[quote]) {
+                rest = self.character(rest, options.escape.map(char::from));
                 continue;
             }
             rest = &rest[1..];
-            match rest.strip_prefix(quote) {
-                Some(behind) => {
-                    self.text.push(quote);
-                    rest = behind;
-                }
-                None => {
-                    let is_blank = |it: char| it <= ' ' && !matches!(it, '\n' | '\r');
-                    let is_padding = |it| is_blank(it) && !options.delimiter.starts_with(it);
-                    return Ok(rest.trim_start_matches(is_padding));
-                }
+            if !starts_with(rest, &[quote]) {
+                let is_blank = |it: char| it <= ' ' && !matches!(it, '\n' | '\r');
+                let is_padding = |it| is_blank(it) && !options.delimiter.starts_with(it);
+                return Ok(rest.trim_start_matches(is_padding));
             }
+            self.text.push(char::from(quote));
+            rest = &rest[1..];
         }
+    }
+}
+
+/// For a prefix that is mostly one byte, this is much faster than the call of `memcmp`.
+#[inline]
+fn starts_with(text: &str, prefix: &[u8]) -> bool {
+    match prefix {
+        [byte] => text.as_bytes().first() == Some(byte),
+        _ => text.as_bytes().starts_with(prefix),
     }
 }
 

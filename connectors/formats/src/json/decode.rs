@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use ahash::AHashMap;
 use arrow::array::{AsArray, RecordBatch};
 use arrow::datatypes::{DataType, Field, SchemaRef, TimeUnit};
 use weir_dataflow::schema::rows_of;
@@ -12,7 +13,7 @@ use super::debezium::{DebeziumTypes, Refusal};
 use super::hint::value_hint;
 use super::options::JsonOptions;
 use super::parser::{Extent, Fault, Parsed, Parser, Token};
-use super::shapes::{Place, Shapes};
+use super::shapes::{Cursor, Place, Shapes};
 use crate::charset::unicode_text;
 use crate::column::{Column, Values, map_fields};
 use crate::nulled::NulledFields;
@@ -324,7 +325,7 @@ impl Reader {
         let nulled = self.nulled.fields.len();
         match &mut column.values {
             Values::Row(fields) if first == b'{' => {
-                self.read_row(parser, fields, row, place)?;
+                self.read_row(parser, fields, &column.indexes, row, place)?;
             }
             Values::List(offsets, element) if first == b'[' => {
                 parser.items(b'[', |parser| self.read_value(parser, element, place))?;
@@ -361,12 +362,12 @@ impl Reader {
         &mut self,
         parser: &mut Parser<'_>,
         fields: &mut [Column],
+        indexes: &AHashMap<String, usize>,
         row: usize,
         place: Place,
     ) -> Parsed<()> {
         parser.expect(b'{', "expected '{'")?;
         let mut cursor = self.shapes.enter(place);
-        let mut following = 0;
         loop {
             let found = match self.shapes.take_expected(&mut cursor, parser) {
                 Some(found) => found,
@@ -375,12 +376,7 @@ impl Reader {
                     if parser.take(b'}') {
                         break;
                     }
-                    if !cursor.is_first() {
-                        parser.expect(b',', "expected ',' or '}'")?;
-                    }
-                    let found = self.read_name(parser, fields, following)?;
-                    self.shapes.learn(&mut cursor, parser.since(start), found);
-                    found
+                    self.read_name(parser, &mut cursor, start, indexes)?
                 }
             };
             match found.and_then(|index| fields.get_mut(index)) {
@@ -396,7 +392,6 @@ impl Reader {
                         fault.path.push(field.name().to_owned());
                         return Err(fault);
                     }
-                    following = found.map_or(0, |index| index + 1);
                 }
                 None => self
                     .shapes
@@ -423,27 +418,27 @@ impl Reader {
         Ok(())
     }
 
-    /// A field's name and the colon behind it; the field's index, if it is wanted. `expected` is tried first: records mostly have the order of the schema.
+    /// From `start` to the colon behind a field's name; the field's index, if it is wanted.
     #[inline(never)]
     fn read_name(
         &mut self,
         parser: &mut Parser<'_>,
-        fields: &[Column],
-        expected: usize,
+        cursor: &mut Cursor,
+        start: usize,
+        indexes: &AHashMap<String, usize>,
     ) -> Parsed<Option<usize>> {
+        if !cursor.is_first() {
+            parser.expect(b',', "expected ',' or '}'")?;
+        }
         parser.open_key()?;
         let name = match parser.string(&mut self.scratch)? {
             Token::Borrowed(name) => name,
             Token::Unescaped => self.scratch.as_str(),
         };
-        let is_named = |field: &Column| field.name() == name;
-        let found = if fields.get(expected).is_some_and(is_named) {
-            Some(expected)
-        } else {
-            fields.iter().position(is_named)
-        };
         parser.expect(b':', "expected ':'")?;
-        Ok(found)
+        Ok(self
+            .shapes
+            .learn(cursor, parser.since(start), || indexes.get(name).copied()))
     }
 
     fn read_entry(

@@ -2,8 +2,6 @@
 
 use arrow::array::RecordBatch;
 use arrow::datatypes::{DataType, Field, Fields, SchemaRef};
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use weir_dataflow::types::LogicalType;
 use weir_dataflow::{Batch, Error, Result};
 
@@ -172,9 +170,7 @@ fn write_value(
         }
         Cells::Text(values) => write_string(out, values.value(row), options),
         Cells::Binary(values) => {
-            quoted_if(out, true, |out| {
-                out.extend_from_slice(STANDARD.encode(values.value(row)).as_bytes());
-            });
+            quoted_if(out, true, |out| print::base64(out, values.value(row)));
         }
         Cells::Date(values) => {
             quoted_if(out, true, |out| {

@@ -50,7 +50,7 @@ pub(super) enum Token<'a> {
 }
 
 /// Up to 32 bytes that are compared at once.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy)]
 pub(super) struct Label {
     blocks: [[u8; 16]; 2],
     length: u8,

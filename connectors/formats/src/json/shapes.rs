@@ -6,13 +6,13 @@ use ahash::AHashMap;
 use super::parser::{Label, Parsed, Parser};
 
 /// Beyond these, names are probably data, as in a map.
-const MEMBERS_PER_OBJECT_MAX: u16 = 512;
+const MEMBERS_PER_OBJECT_MAX: usize = 512;
 const MEMBERS_MAX: usize = 4096;
 /// Of skipped objects and arrays.
 const DEPTH_MAX: usize = 16;
 
 /// A position in the records: the root, or the value of a member. Array elements and map values share that of their container.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Place(u16);
 
 impl Place {
@@ -29,9 +29,8 @@ struct Member {
     field: Option<u16>,
     /// The member that has followed it last.
     next: Place,
-    /// If its value is an object: the latest first member, and the number of known ones.
+    /// If its value is an object: the latest first member.
     first: Place,
-    members: u16,
 }
 
 impl Member {
@@ -40,7 +39,6 @@ impl Member {
         field: None,
         next: Place::UNKNOWN,
         first: Place::UNKNOWN,
-        members: 0,
     };
 }
 
@@ -65,14 +63,15 @@ impl Cursor {
 
 pub(super) struct Shapes {
     members: Vec<Member>,
-    by_label: AHashMap<(Place, Label), Place>,
+    /// For each of `members`: the known members of its value.
+    by_label: Vec<AHashMap<Box<[u8]>, Place>>,
 }
 
 impl Shapes {
     pub(super) fn new() -> Self {
         Self {
             members: vec![Member::EMPTY; 2],
-            by_label: AHashMap::new(),
+            by_label: vec![AHashMap::new(); 2],
         }
     }
 
@@ -104,25 +103,40 @@ impl Shapes {
         })
     }
 
-    /// Records the member that the general path has found instead. `text` is its label.
-    pub(super) fn learn(&mut self, cursor: &mut Cursor, text: &[u8], field: Option<usize>) {
-        let found = self.find_or_add(cursor.object, text, field);
+    /// Records the member that the general path has found instead, and returns its column's index if it has one. `text` is its label.
+    /// `find` is asked only about a new member.
+    pub(super) fn learn(
+        &mut self,
+        cursor: &mut Cursor,
+        text: &[u8],
+        find: impl FnOnce() -> Option<usize>,
+    ) -> Option<usize> {
+        let known = self
+            .by_label
+            .get(usize::from(cursor.object.0))
+            .and_then(|members| members.get(text));
+        let (found, field) = match known.copied() {
+            Some(known) => (Some(known), self.at(known).field.map(usize::from)),
+            None => {
+                let field = find();
+                (self.add(cursor.object, text, field), field)
+            }
+        };
         match cursor.previous.replace(found.unwrap_or(Place::UNKNOWN)) {
             None => self.at(cursor.object).first = cursor.place(),
             Some(Place::UNKNOWN) => {}
             Some(previous) => self.at(previous).next = cursor.place(),
         }
         cursor.expected = self.at(cursor.place()).next;
+        field
     }
 
-    fn find_or_add(&mut self, object: Place, text: &[u8], field: Option<usize>) -> Option<Place> {
-        if object == Place::UNKNOWN || self.at(object).members == MEMBERS_PER_OBJECT_MAX {
+    fn add(&mut self, object: Place, text: &[u8], field: Option<usize>) -> Option<Place> {
+        let known = &mut self.by_label[usize::from(object.0)];
+        if object == Place::UNKNOWN || known.len() == MEMBERS_PER_OBJECT_MAX {
             return None;
         }
         let label = Label::new(text)?;
-        if let Some(known) = self.by_label.get(&(object, label)) {
-            return Some(*known);
-        }
         let field = field.map(u16::try_from).transpose().ok()?;
         let place =
             (self.members.len() < MEMBERS_MAX).then_some(Place(self.members.len() as u16))?;
@@ -131,8 +145,8 @@ impl Shapes {
             field,
             ..Member::EMPTY
         });
-        self.at(object).members += 1;
-        self.by_label.insert((object, label), place);
+        known.insert(text.into(), place);
+        self.by_label.push(AHashMap::new());
         Some(place)
     }
 
@@ -191,7 +205,7 @@ impl Shapes {
                 parser.open_key().ok()?;
                 parser.string(scratch).ok()?;
                 parser.take(b':').then_some(())?;
-                self.learn(&mut cursor, parser.since(start), None);
+                self.learn(&mut cursor, parser.since(start), || None);
             }
             self.pass_value(cursor.place(), parser, scratch, depth)?;
         }
