@@ -237,7 +237,10 @@ impl<'a> Model<'a> {
         };
         let (operator, distribution) = (stage.operator.name.clone(), stage.distribution);
         match distribution.splits {
-            _ if !stage.operator.is_scalable => Obstacle::FixedParallelism { operator },
+            _ if !stage.operator.is_scalable => Obstacle::FixedParallelism {
+                operator,
+                is_hosted: stage.operator.is_hosted,
+            },
             splits if distribution.hot > 0.0 => Obstacle::Skew {
                 operator,
                 subtask: distribution.hottest,

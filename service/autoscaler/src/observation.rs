@@ -58,6 +58,8 @@ pub struct Operator {
     pub is_forwarded: bool,
     /// Whether its parallelism follows the job's.
     pub is_scalable: bool,
+    /// Whether it is part of a Flink program.
+    pub is_hosted: bool,
     /// The sink or lookup join that it has recently waited for longest.
     pub waits_for: Option<String>,
     /// The `sink.rows-per-second` of the sink in `waits_for`, for all subtasks together.

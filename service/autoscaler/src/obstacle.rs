@@ -21,7 +21,7 @@ pub enum Obstacle {
     /// Each partition or shard already has a subtask of its own.
     Splits { operator: String, splits: u32 },
     /// The bottleneck does not follow the job's parallelism.
-    FixedParallelism { operator: String },
+    FixedParallelism { operator: String, is_hosted: bool },
     /// The sink writes at its `sink.rows-per-second`.
     RateLimit { sink: String, limit: u64 },
     /// The job reads nothing, so its capacity is unknown.
@@ -62,7 +62,12 @@ impl fmt::Display for Obstacle {
                 "'{operator}' is limited by the number of source partitions or shards ({splits}); \
                  add more of them"
             ),
-            Self::FixedParallelism { operator } => write!(
+            Self::FixedParallelism { operator, is_hosted: true } => write!(
+                f,
+                "'{operator}' has a fixed parallelism; remove or raise the program's \
+                 setParallelism(), or use keyBy() in place of a non-parallel operator"
+            ),
+            Self::FixedParallelism { operator, .. } => write!(
                 f,
                 "'{operator}' has a fixed parallelism; raise its 'scan.parallelism' or \
                  'sink.parallelism', or group the query by a key"

@@ -138,7 +138,7 @@ impl Program<'_> {
         }
         let (mut graph, directory) = self.candidate.inspector.run_main(program.clone()).await?;
         remove_restore_options(&mut graph, &program)?;
-        if graph.python.is_some() || graph.replay.is_some() {
+        if (graph.hosted.is_some() && graph.python.is_some()) || graph.replay.is_some() {
             return Err(Error::failed(
                 ErrorCode::Internal,
                 "main() has produced a job that no program can build",

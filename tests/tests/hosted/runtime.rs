@@ -19,7 +19,7 @@ fn subtasks_exchange_end_and_restore_exactly() {
         "flushed: [7]".to_owned(),
         format!("batch: {by_remainder:?}"),
         "cached: [[1, 2, 3], [1, 2, 3], refused, [2, 3, 4]]".to_owned(),
-        "keeps parallelism: [false, false, true, true]".to_owned(),
+        "keeps parallelism: [false, false, false, false, true, true]".to_owned(),
         "queryable: refused".to_owned(),
         "repeatable plans: true".to_owned(),
         "stored plan: [SourceOperator, StreamSink]".to_owned(),

@@ -4,13 +4,14 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 use weir_tests::eventually::eventually;
-use weir_tests::hosted::{LINES, environment, finish, jar, local, repository};
+use weir_tests::hosted::{LINES, environment, finish, jar, library, local, repository};
 use weir_tests::said::Said;
-use weir_tests::service::TIMEOUT;
+use weir_tests::service::{Service, ServiceOptions, TIMEOUT};
 
 use super::applications::{app, serve};
 use super::python::install;
 use super::sql::sorted;
+use crate::compatibility::python;
 
 const PROGRAM: &str = "tests/programs/table-api";
 const NATIVE: &str = "--set=table.exec.planner=weir";
@@ -91,17 +92,53 @@ fn other_jobs_stay_hosted_with_the_reason() {
 
 #[test]
 #[ignore = "long: make test-full"]
-fn pyflink_jobs_are_native_unless_they_call_python() {
+fn pyflink_jobs_run_their_functions_natively() {
     let script = repository().join(PROGRAM).join("queries.py");
     for line in LINES {
         install(line);
-        let messages = compare(|| local(&script, line), &[]);
+        let command = || {
+            let mut command = local(&script, line);
+            command.envs(python::environment());
+            command
+        };
+        let messages = compare(command, &[]);
         assert_eq!(messages.matches(FALLBACK).count(), 1, "{messages}");
         assert!(
-            messages.contains("'negated' is written in Python"),
+            messages.contains("'configured$1' reads the runtime properties"),
             "{messages}"
         );
     }
+}
+
+#[test]
+#[ignore = "long: make test-full"]
+fn a_native_pyflink_application_notices_a_changed_function() {
+    install("2.3");
+    library("2.3");
+    let service = Service::with_options(ServiceOptions {
+        environment: [environment(), python::environment()].concat(),
+        ..ServiceOptions::default()
+    });
+    let service = service.unwrap();
+    let deploy = |divisor: &str, region: &str| {
+        let file = json!({
+            "name": "counts",
+            "code": repository().join(PROGRAM).join("counts.py"),
+            "arguments": [divisor],
+            "settings": {"table.exec.planner": "weir", "shop.region": region},
+        });
+        service.write("counts.json", file.to_string());
+        app(&service, &["deploy", "counts.json"], &[])
+    };
+    for region in ["north", "south"] {
+        let said = deploy("3", region);
+        said.fine();
+        assert!(
+            !said.err.contains(FALLBACK) && !said.err.contains("remainder"),
+            "{said:?}"
+        );
+    }
+    deploy("4", "south").refuses(&["remainder"]);
 }
 
 #[test]

@@ -13,6 +13,7 @@ use weir_sql::java::JavaResolver;
 use super::launch::Launched;
 use super::table::TablePlanner;
 use crate::code::java::Resolver;
+use crate::code::python::Packer;
 
 pub const HOSTED_STATE: &str = "it starts from state that only Flink's operators can read";
 
@@ -46,7 +47,7 @@ pub async fn choose(
     let planned = if migrates || program.native.has_hosted_state {
         Err(anyhow!(HOSTED_STATE))
     } else {
-        plan(program, job, resolver(program), local, TablePlanner::graph).await
+        plan(planner(program, job, local), TablePlanner::graph).await
     };
     match planned {
         Ok(graph) => Ok(Engine::Native(Box::new(graph))),
@@ -70,14 +71,7 @@ pub async fn explain(program: &Launched, request: Explanation) -> ProgramReply {
     let planned = if program.native.has_hosted_state {
         Err(anyhow!(HOSTED_STATE))
     } else {
-        plan(
-            program,
-            &job,
-            resolver(program),
-            false,
-            TablePlanner::explain,
-        )
-        .await
+        plan(planner(program, &job, false), TablePlanner::explain).await
     };
     let text = match planned {
         Ok(plan) => format!("== Engine ==\nNative\n\n{plan}"),
@@ -92,7 +86,13 @@ pub async fn explain(program: &Launched, request: Explanation) -> ProgramReply {
 /// For a job that has not asked for Weir's planner, but qualifies.
 async fn advice(program: &Launched, job: &JobDescription) -> Option<String> {
     let java = Arc::new(NoJvm::default());
-    let verdict = match plan(program, job, java.clone(), false, TablePlanner::graph).await {
+    let quick = planner(program, job, false).map(|planner| TablePlanner {
+        java: java.clone(),
+        python: None,
+        ..planner
+    });
+    let verdict = match plan(quick, TablePlanner::graph).await {
+        Ok(graph) if graph.python.is_some() => "may qualify",
         Ok(_) => "qualifies",
         Err(_) if java.was_needed.load(Ordering::Relaxed) => "may qualify",
         Err(_) => return None,
@@ -103,27 +103,25 @@ async fn advice(program: &Launched, job: &JobDescription) -> Option<String> {
     ))
 }
 
-fn resolver(program: &Launched) -> Arc<dyn JavaResolver> {
-    let resolver = Resolver::new(&program.config, program.flink_version());
-    Arc::new(resolver.with_files(program.files.borrow().clone()))
-}
-
-async fn plan<T: Send + 'static>(
-    program: &Launched,
-    job: &JobDescription,
-    java: Arc<dyn JavaResolver>,
-    local: bool,
-    work: fn(&TablePlanner) -> anyhow::Result<T>,
-) -> anyhow::Result<T> {
+fn planner(program: &Launched, job: &JobDescription, local: bool) -> anyhow::Result<TablePlanner> {
     let mut defaults = program.settings.clone();
     defaults.extend(program.native.defaults.clone());
-    let planner = TablePlanner {
+    let java = Resolver::new(&program.config, program.flink_version());
+    Ok(TablePlanner {
         job: job.clone(),
         defaults,
         jars: program.paths(&job.jars)?,
-        java,
+        java: Arc::new(java.with_files(program.files.borrow().clone())),
+        python: Some(Packer::for_program(&program.config, program.scratch())),
         local,
-    };
+    })
+}
+
+async fn plan<T: Send + 'static>(
+    planner: anyhow::Result<TablePlanner>,
+    work: fn(&TablePlanner) -> anyhow::Result<T>,
+) -> anyhow::Result<T> {
+    let planner = planner?;
     tokio::task::spawn_blocking(move || weir_sql::with_large_stack(|| work(&planner))).await??
 }
 

@@ -9,6 +9,7 @@ use weir_proto::jvm::{JobDescription, TableJob, TableStatement};
 use weir_proto::v1;
 use weir_sql::java::JavaResolver;
 use weir_sql::options::{misspelled_key, unknown_key};
+use weir_sql::python::PythonSettings;
 use weir_sql::statement::{Explain, ExplainTarget};
 use weir_sql::{
     Session, SessionDefaults, Spanned, SqlError, Statement, StatementResult, parse_script,
@@ -17,6 +18,7 @@ use weir_sql::{
 
 use super::graph::{self, RETAINED_MAX};
 use super::settings::{self, Settings};
+use crate::code::python::Packer;
 
 /// Prefixes of the settings that only serve to run `main()`, or that name its temporary files.
 const OF_MAIN: [&str; 5] = [
@@ -26,6 +28,8 @@ const OF_MAIN: [&str; 5] = [
     CLASSPATHS.key,
     "python.",
 ];
+/// The prefix of the exceptions among them.
+const OF_WORKERS: &str = "python.worker.";
 
 pub struct TablePlanner {
     pub job: JobDescription,
@@ -34,6 +38,8 @@ pub struct TablePlanner {
     /// The absolute paths of the job's jars.
     pub jars: Vec<String>,
     pub java: Arc<dyn JavaResolver>,
+    /// Without one, Python functions are planned as Flink has described them, and cannot run.
+    pub python: Option<Packer>,
     /// The job runs in this process.
     pub local: bool,
 }
@@ -138,7 +144,10 @@ impl TablePlanner {
             .into_iter()
             .filter(|(key, _)| key != SCHEDULER.key);
         let mut all = settings::merge(self.defaults.clone().into_iter().chain(own));
-        all.retain(|key, _| !OF_MAIN.iter().any(|prefix| key.starts_with(prefix)));
+        let python = PythonSettings::of(&graph::options(&self.job, &all, self.local)?);
+        all.retain(|key, _| {
+            key.starts_with(OF_WORKERS) || !OF_MAIN.iter().any(|prefix| key.starts_with(prefix))
+        });
         all.retain(|key, value| key != TABLE_PARALLELISM.key || value != "-1");
         let mut options = graph::options(&self.job, &all, self.local)?;
         let mut warnings = Vec::new();
@@ -169,6 +178,16 @@ impl TablePlanner {
         }
         for (name, function) in &table.functions {
             session.register_java_function(name, &function.class_name, function.instance.clone());
+        }
+        let mut functions = table.python_functions.clone();
+        if let Some(packer) = self.python.as_ref().filter(|_| !functions.is_empty()) {
+            let bundle = packer.pack_program(&functions, python);
+            let mut bundle = bundle.context("its Python functions cannot run in Weir's workers")?;
+            functions = std::mem::take(&mut bundle.functions);
+            session.set_python_resolver(Arc::new(bundle));
+        }
+        for function in functions {
+            session.register_python_function(function).map_err(reason)?;
         }
         Ok(session)
     }
@@ -245,6 +264,7 @@ mod tests {
             defaults: [("pipeline.max-parallelism".to_owned(), "12".to_owned())].into(),
             jars: vec!["/app.jar".to_owned()],
             java: Arc::new(NoJvm::default()),
+            python: None,
             local: true,
         }
     }

@@ -1,6 +1,7 @@
 //! Python code on its way to a cluster: describes functions and packs files, by running Python here.
 
 mod inspection;
+mod program;
 mod resolver;
 mod tool;
 

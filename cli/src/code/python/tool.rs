@@ -1,7 +1,7 @@
 //! Calls the Python package's `weir.deploy`: one JSON request, and one JSON answer.
 
 use std::io::{Seek, Write};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, anyhow};
@@ -47,6 +47,10 @@ impl Tool {
     pub fn with_cache(executable: PathBuf, cache: PathBuf) -> Self {
         let cache = Some(cache);
         Self { executable, cache }
+    }
+
+    pub fn executable(&self) -> &Path {
+        &self.executable
     }
 
     /// With the interpreter of the setting 'python.client.executable', if there is one.

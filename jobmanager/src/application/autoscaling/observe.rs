@@ -125,6 +125,7 @@ pub fn operators(graph: &v1::JobGraph, readings: &Readings) -> Vec<Operator> {
                 .collect(),
             is_forwarded: edges().all(|it| it.partitioning() == v1::Partitioning::Forward),
             is_scalable: is_scalable(vertex),
+            is_hosted: graph.hosted.is_some(),
             rate_limit: waits_for
                 .as_deref()
                 .and_then(|name| rate_limit(vertex, name)),

@@ -177,6 +177,7 @@ fn bottleneck(job: &v1::GetJobResponse, deployment: Deployment<'_>) -> Option<v1
     let slow = job.bottleneck.as_ref()?;
     let (cause, subtask) = (wording::bottleneck(slow), slow.subtask?);
     let vertex = job.vertices.iter().find(|it| it.id == subtask.vertex)?;
+    let is_hosted = job.vertices.iter().all(|it| !it.flink_id.is_empty());
     let (kind, cause, next_step) = match skew(job, vertex.id).filter(|(hot, _)| *hot == subtask) {
         _ if slow.cause() == bottleneck::Cause::ExternalWait => (
             Kind::ExternalWait,
@@ -198,6 +199,11 @@ fn bottleneck(job: &v1::GetJobResponse, deployment: Deployment<'_>) -> Option<v1
                 cause,
                 format!("{remedy}; a higher parallelism alone does not help"),
             )
+        }
+        None if is_hosted && (vertex.fixed_parallelism || vertex.own_parallelism) => {
+            let next_step = "a rescale does not change this operator; remove or raise the \
+                             program's setParallelism(), or use keyBy() if it is non-parallel";
+            (Kind::Busy, cause, next_step.to_owned())
         }
         None if vertex.fixed_parallelism => {
             let next_step =

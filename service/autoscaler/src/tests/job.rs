@@ -327,6 +327,7 @@ impl Job {
             inputs: vec![0],
             is_forwarded: false,
             is_scalable: !self.shape.is_global,
+            is_hosted: false,
             waits_for: Some("Sink: out".to_owned()),
             rate_limit: self.shape.declared_limit,
             subtasks: keyed.map(|it| is_up.then_some(it[1])).collect(),

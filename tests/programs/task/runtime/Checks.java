@@ -29,15 +29,24 @@ public final class Checks {
   private static List<String> keepsParallelism() {
     StreamExecutionEnvironment env = StreamExecutionEnvironment.getExecutionEnvironment();
     Runnable configure = () -> env.configure(new Configuration());
-    Runnable setSame = () -> env.getConfig().setParallelism(env.getParallelism());
+    Runnable passOn = () -> env.setParallelism(env.getParallelism());
+    Runnable passOnInConfig = () -> env.getConfig().setParallelism(env.getParallelism());
+    Runnable setSame = () -> Serial.configure(env);
     List<String> marks = new ArrayList<>();
-    for (Runnable step : List.of(configure, configure, setSame, configure)) {
+    for (Runnable step :
+        List.of(configure, configure, passOn, passOnInConfig, setSame, configure)) {
       step.run();
       env.fromSequence(1, 1).sinkTo(new DiscardingSink<>());
       var settings = env.getStreamGraph().getJobConfiguration();
       marks.add(settings.getString("weir.internal.keeps-parallelism", "false"));
     }
     return marks;
+  }
+
+  private static final class Serial {
+    static void configure(StreamExecutionEnvironment env) {
+      env.getConfig().setParallelism(1);
+    }
   }
 
   @SuppressWarnings("deprecation")

@@ -54,8 +54,10 @@ def _answer(request: dict[str, Any]) -> dict[str, Any]:
     if request["command"] == "pack":
         return _pack(request)
     # A session packs for every job, and does not need these modules.
-    from . import convert, zeppelin
+    from . import convert, program, zeppelin
 
+    if request["command"] == "program":
+        return program.module_of(request["functions"], request["files"], request["interpreter"])
     if request["command"] == "convert":
         return convert.convert(Path(request["path"]))
     if request["command"] == "execute":

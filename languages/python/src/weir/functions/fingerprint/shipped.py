@@ -22,7 +22,7 @@ def texts(search_path: Iterable[str | Path]) -> list[str]:
 def _of_entry(root: Path) -> list[str]:
     """With 'python.files' = '.', the job's own script and logs are shipped too. They do not count, or every update would change the functions."""
     found, has_script = {}, False
-    for name, content in _files(root):
+    for name, content in files(root):
         if name.endswith(".sql") and not name.startswith(f"{ARCHIVES_DIRECTORY}/") and _DECLARATION.search(content):
             has_script = True
         elif "__pycache__" not in name.split("/"):
@@ -30,7 +30,8 @@ def _of_entry(root: Path) -> list[str]:
     return [f"{name} {text}" for name, text in found.items() if not (has_script and name.endswith(".log"))]
 
 
-def _files(root: Path) -> Iterator[tuple[str, bytes]]:
+def files(root: Path) -> Iterator[tuple[str, bytes]]:
+    """The name and content of each file in a directory, zip file or module."""
     if root.is_dir():
         paths = (path for path in root.rglob("*") if path.is_file())
         yield from ((path.relative_to(root).as_posix(), path.read_bytes()) for path in paths)

@@ -19,6 +19,7 @@ import org.apache.flink.configuration.ReadableConfig;
 import org.apache.flink.core.execution.PipelineExecutorServiceLoader;
 import org.apache.flink.datastream.impl.ExecutionContextEnvironment;
 import org.apache.flink.runtime.state.KeyGroupRangeAssignment;
+import org.apache.flink.streaming.api.environment.StreamExecutionEnvironment;
 import org.apache.flink.streaming.api.graph.StreamGraph;
 import org.apache.flink.streaming.api.graph.StreamNode;
 import org.apache.flink.streaming.api.operators.InputFormatOperatorFactory;
@@ -50,6 +51,8 @@ public final class WeirEnvironment extends StreamContextEnvironment {
       ConfigOptions.key("parallelism.precedence").stringType().defaultValue("application");
 
   private static final String PARALLELISM_KEY = CoreOptions.DEFAULT_PARALLELISM.key();
+
+  final ParallelismCalls parallelismCalls = new ParallelismCalls();
 
   private final ClassLoader userCode;
   private final Configuration given;
@@ -118,6 +121,24 @@ public final class WeirEnvironment extends StreamContextEnvironment {
       setsParallelism = getParallelism() != ExecutionConfig.PARALLELISM_DEFAULT;
       watchParallelism();
     }
+  }
+
+  @Override
+  public int getParallelism() {
+    ParallelismCalls.noteCaller(this);
+    return super.getParallelism();
+  }
+
+  @Override
+  public StreamExecutionEnvironment setParallelism(int parallelism) {
+    ParallelismCalls.noteCaller(this);
+    return super.setParallelism(parallelism);
+  }
+
+  @Override
+  public ExecutionConfig getConfig() {
+    ParallelismCalls.noteCaller(this);
+    return super.getConfig();
   }
 
   /** The Table API passes the program's TableConfig. */
@@ -201,11 +222,16 @@ public final class WeirEnvironment extends StreamContextEnvironment {
   }
 
   private void markParallelism(StreamGraph graph) {
-    // Beam sets the parallelism that it was given.
-    boolean isPassedOn = isBeam && getParallelism() == given.get(CoreOptions.DEFAULT_PARALLELISM);
-    if (setsParallelism && !isPassedOn && given.get(PRECEDENCE).equals("program")) {
+    if (setsParallelism && given.get(PRECEDENCE).equals("program") && !passesOnParallelism()) {
       graph.getJobConfiguration().set(KEEPS_PARALLELISM, true);
     }
+  }
+
+  /** Beam always sets the parallelism that it was given. */
+  private boolean passesOnParallelism() {
+    int parallelism = getParallelism();
+    return parallelism == given.get(CoreOptions.DEFAULT_PARALLELISM)
+        && (isBeam || parallelismCalls.passOn(parallelism));
   }
 
   /** If this returns true, the graph must be generated again: its sinks expect checkpoints. */

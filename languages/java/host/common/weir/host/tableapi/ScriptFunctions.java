@@ -6,9 +6,8 @@ import java.util.HashSet;
 import java.util.Locale;
 import java.util.Map;
 import java.util.Set;
+import java.util.TreeMap;
 import org.apache.flink.table.api.internal.TableEnvironmentImpl;
-import org.apache.flink.table.catalog.CatalogFunction;
-import org.apache.flink.table.catalog.FunctionLanguage;
 import org.apache.flink.table.catalog.UnresolvedIdentifier;
 import org.apache.flink.table.expressions.CallExpression;
 import org.apache.flink.table.functions.BuiltInFunctionDefinition;
@@ -20,8 +19,14 @@ import org.apache.flink.table.functions.TemporalTableFunction;
 import org.apache.flink.table.functions.UserDefinedFunction;
 import org.apache.flink.table.functions.UserDefinedFunctionHelper;
 import org.apache.flink.table.functions.python.PythonFunction;
+import org.apache.flink.table.functions.python.PythonFunctionKind;
+import org.apache.flink.table.types.DataType;
 import org.apache.flink.util.InstantiationUtil;
+import weir.host.bridge.Messages;
 import weir.host.bridge.Messages.JavaCall;
+import weir.host.bridge.Messages.Kind;
+import weir.host.bridge.Messages.TableJob;
+import weir.host.bridge.WireMessage;
 import weir.host.library.NeedsFlink;
 
 /** The user-defined functions of a script. Each becomes a temporary system function. */
@@ -30,7 +35,7 @@ final class ScriptFunctions {
   private static final int INSTANCE_BYTES_MAX = 256 << 10;
 
   private final TableEnvironmentImpl tables;
-  private final Map<String, JavaCall> byName = new HashMap<>();
+  private final Map<String, WireMessage> byName = new TreeMap<>();
   private final Set<String> builtIns = new HashSet<>();
 
   ScriptFunctions(TableEnvironmentImpl tables) {
@@ -38,11 +43,7 @@ final class ScriptFunctions {
   }
 
   /** Adds a function that SQL text calls. */
-  void addNamed(String name, CatalogFunction function) {
-    // Looking it up would start an interpreter.
-    if (function.getFunctionLanguage() == FunctionLanguage.PYTHON) {
-      throw python(name);
-    }
+  void addNamed(String name) {
     FunctionDefinition definition =
         Definitions.functionCatalog(tables)
             .lookupFunction(UnresolvedIdentifier.of(name))
@@ -59,8 +60,11 @@ final class ScriptFunctions {
     String label =
         call.getFunctionIdentifier()
             .map(FunctionIdentifier::getFunctionName)
-            .orElse(definition.getClass().getSimpleName());
-    JavaCall function = describe(label, definition);
+            .orElse(
+                definition instanceof PythonFunction
+                    ? definition.toString()
+                    : definition.getClass().getSimpleName());
+    WireMessage function = describe(label, definition);
     for (int number = 1; ; number++) {
       String name = label.toLowerCase(Locale.ROOT) + "$" + number;
       byName.putIfAbsent(name, function);
@@ -75,19 +79,28 @@ final class ScriptFunctions {
     builtIns.add(name.toLowerCase(Locale.ROOT));
   }
 
-  /** All functions, by their names. */
-  Map<String, JavaCall> finish() {
+  /** Gives all functions to the job, and returns it. */
+  TableJob addTo(TableJob job) {
     for (String name : builtIns) {
       if (byName.containsKey(name)) {
         throw new NeedsFlink("it calls both the built-in function '" + name + "' and its own");
       }
     }
-    return byName;
+    Map<String, JavaCall> inJava = new HashMap<>();
+    byName.forEach(
+        (name, function) -> {
+          if (function instanceof Messages.PythonFunction python) {
+            job.addToPythonFunctions(python.name(name));
+          } else {
+            inJava.put(name, (JavaCall) function);
+          }
+        });
+    return job.functions(inJava);
   }
 
-  private JavaCall describe(String name, FunctionDefinition definition) {
-    if (definition instanceof PythonFunction) {
-      throw python(name);
+  private WireMessage describe(String name, FunctionDefinition definition) {
+    if (definition instanceof PythonFunction python) {
+      return describePython(name, definition, python);
     }
     if (definition instanceof TemporalTableFunction
         || !(definition instanceof ScalarFunction || definition instanceof TableFunction)) {
@@ -112,7 +125,33 @@ final class ScriptFunctions {
     }
   }
 
-  private static NeedsFlink python(String name) {
-    return new NeedsFlink("function '" + name + "' is written in Python");
+  private WireMessage describePython(
+      String name, FunctionDefinition definition, PythonFunction function) {
+    if (function.takesRowAsInput()) {
+      throw new NeedsFlink("function '" + name + "' takes a whole row; pass it columns");
+    }
+    boolean isPandas = function.getPythonFunctionKind() == PythonFunctionKind.PANDAS;
+    Kind kind =
+        switch (definition.getKind()) {
+          case SCALAR -> isPandas ? Kind.KIND_PANDAS : Kind.KIND_SCALAR;
+          case ASYNC_SCALAR -> Kind.KIND_ASYNC;
+          case TABLE -> Kind.KIND_TABLE;
+          case AGGREGATE -> isPandas ? Kind.KIND_PANDAS_AGGREGATE : Kind.KIND_AGGREGATE;
+          default -> throw new NeedsFlink("function '" + name + "' is a table aggregate function");
+        };
+    // This parses the types that the program has given as text.
+    definition.getTypeInference(tables.getCatalogManager().getDataTypeFactory());
+    DataType result = Definitions.field(function.getClass(), function, "resultType");
+    DataType[] inputs = Definitions.field(function.getClass(), function, "inputTypes");
+    var described =
+        new Messages.PythonFunction()
+            .pickled(function.getSerializedPythonFunction())
+            .kind(kind)
+            .resultType(Sql.type(result.getLogicalType()))
+            .nonDeterministic(!definition.isDeterministic());
+    for (DataType input : inputs == null ? new DataType[0] : inputs) {
+      described.addToArgumentTypes(Sql.type(input.getLogicalType()));
+    }
+    return described;
   }
 }

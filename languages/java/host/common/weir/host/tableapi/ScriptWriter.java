@@ -73,9 +73,9 @@ final class ScriptWriter {
               : add(statements, statement(operation, query));
       expect(statement, query);
     }
-    return new TableJob()
+    return functions
+        .addTo(new TableJob())
         .settings(settings())
-        .functions(functions.finish())
         .definitions(definitions)
         .statements(statements);
   }
@@ -109,7 +109,7 @@ final class ScriptWriter {
   /** Defines what the text refers to, and returns it. */
   String original(SqlText text) {
     text.definitions().requireSame(Definitions.namedIn(text.sql(), tables));
-    text.definitions().functions().forEach(functions::addNamed);
+    text.definitions().functions().keySet().forEach(functions::addNamed);
     text.definitions().relations().keySet().forEach(this::defineCurrent);
     return text.sql();
   }
@@ -121,7 +121,7 @@ final class ScriptWriter {
     if (!isInSchema && !called.isEmpty()) {
       throw new NeedsFlink("callSql() calls a user-defined function; use call()");
     }
-    called.forEach(functions::addNamed);
+    called.keySet().forEach(functions::addNamed);
     return sql.contains("--") ? sql + "\n" : sql;
   }
 

@@ -1,0 +1,71 @@
+//! Packs the Python functions of a PyFlink program for Weir's workers, as a module of pickles like a notebook's.
+
+use std::path::Path;
+
+use anyhow::Context;
+use serde_json::json;
+use weir_common::config::Config;
+use weir_proto::v1::{self, python_function::Code};
+use weir_sql::python::PythonSettings;
+
+use super::{Packer, Tool, items, text};
+
+impl Packer {
+    /// `main()` may run on a task manager, so requirements are installed in `scratch`.
+    pub fn for_program(config: &Config, scratch: &Path) -> Self {
+        let packer = Self::new(config, []);
+        let executable = packer.tool.executable().to_owned();
+        let tool = Tool::with_cache(executable, scratch.to_owned());
+        Self { tool, ..packer }
+    }
+
+    /// Loads the functions as a worker will, and describes them under their names.
+    pub fn pack_program(
+        &self,
+        functions: &[v1::PythonFunction],
+        mut settings: PythonSettings,
+    ) -> anyhow::Result<v1::PythonBundle> {
+        let of_main = settings.client_executable.take();
+        let of_main = of_main.context("only a PyFlink program can call Python functions")?;
+        // PyFlink itself sets it to the script's interpreter.
+        let is_chosen =
+            |path: &String| ![of_main.as_str(), "python", "python3"].contains(&path.as_str());
+        let executable = settings.executable.take().filter(is_chosen);
+        let describe = |function: &v1::PythonFunction| {
+            let Some(Code::Pickled(pickle)) = &function.code else {
+                return None;
+            };
+            Some(json!({
+                "name": function.name,
+                "kind": function.kind().as_str_name(),
+                "input_types": function.argument_types,
+                "result_type": function.result_type,
+                "deterministic": !function.non_deterministic,
+                "pickle": hex::encode(pickle),
+            }))
+        };
+        let files = settings
+            .files
+            .iter()
+            .map(|path| self.find(path).to_string_lossy().into_owned());
+        let packer = Self {
+            tool: self.tool.preferring(executable.as_deref()),
+            ..self.clone()
+        };
+        let module = packer.tool.call(&json!({
+            "command": "program",
+            "functions": Vec::from_iter(functions.iter().filter_map(describe)),
+            "files": Vec::from_iter(files),
+            "interpreter": of_main,
+        }))?;
+        let import_paths = Vec::from_iter(items(&module["import_paths"]).iter().map(text));
+        let mut bundle = packer
+            .with_notebook(module)
+            .pack(&import_paths, &settings)?;
+        for (packed, function) in bundle.functions.iter_mut().zip(functions) {
+            packed.name.clone_from(&function.name);
+        }
+        bundle.environment.get_or_insert_default().executable = executable.unwrap_or_default();
+        Ok(bundle)
+    }
+}
