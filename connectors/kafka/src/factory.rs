@@ -16,7 +16,9 @@ use weir_dataflow::{Result, SinkWriter, SourceReader};
 use weir_proto::v1;
 
 use crate::option_classes::OPTION_CLASSES;
+use crate::skipped_records::parse_split;
 use crate::source::KafkaSource;
+use crate::split::Split;
 use crate::{
     SECRETS, describe_sink, describe_source, fetch_policy, properties, record, security, sink,
 };
@@ -88,6 +90,16 @@ impl ConnectorFactory for Kafka {
 impl SourceFactory for Kafka {
     fn reports_quiet_splits(&self) -> bool {
         true
+    }
+
+    fn has_passed(&self, positions: &[Bytes], record: &v1::RecordPosition) -> Option<bool> {
+        let (topic, partition) = parse_split(&record.split)?;
+        let offset: i64 = record.offset.parse().ok()?;
+        let mut splits = positions.iter().filter_map(|item| Split::decode(item).ok());
+        Some(splits.any(|split| {
+            (split.topic.as_str(), split.partition) == (topic, partition)
+                && split.next_offset > offset
+        }))
     }
 
     fn describe(

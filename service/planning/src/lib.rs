@@ -38,5 +38,5 @@ pub use plan::{Start, plan};
 pub use script::properties;
 pub use source::Source;
 pub use state::check;
-pub use upgrade::{code_kind, describe_code};
+pub use upgrade::{code_kind, describe_code, downgrade_ledger};
 pub use version::{Planned, Previous};

@@ -17,4 +17,4 @@ pub use backend::{Backend, BackendError, Instance, InstanceSpec, InstanceState, 
 pub use planner::{Action, Event, Obstacle, Planner, Timing};
 pub use pool_name::PoolName;
 pub use sizing::{Cluster, Demand, Limits, MemoryDemand, Pool, Sizing, Worker};
-pub use suspects::{Culprit, Suspects};
+pub use suspects::{Crash, Culprit, Suspects};

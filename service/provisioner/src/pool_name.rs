@@ -2,6 +2,9 @@
 
 use std::borrow::Cow;
 
+/// Begins the name of a temporary pool for suspects. No application name contains a slash.
+pub(crate) const QUARANTINE: &str = "quarantine/";
+
 /// Either part can be empty: the shared pool, and no profile.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PoolName<'a> {
@@ -17,6 +20,10 @@ impl<'a> PoolName<'a> {
 
     pub fn of(pool: &'a crate::Pool) -> Self {
         Self::parse(pool.as_deref().unwrap_or_default())
+    }
+
+    pub(crate) fn is_quarantine(self) -> bool {
+        self.pool.starts_with(QUARANTINE)
     }
 
     pub fn joined(self) -> Cow<'a, str> {

@@ -97,6 +97,8 @@ pub struct Sizing {
     pools: BTreeMap<Pool, PoolSize>,
     grants: BTreeMap<(String, Pool), usize>,
     refused: BTreeSet<String>,
+    /// The limit keeps a job from getting the memory that it needs.
+    lacks_memory: bool,
 }
 
 #[derive(Debug, Clone, Copy, Default)]
@@ -118,6 +120,7 @@ impl Sizing {
             pools: BTreeMap::from([(standing.clone(), PoolSize::default())]),
             grants: BTreeMap::new(),
             refused: BTreeSet::new(),
+            lacks_memory: false,
         };
         for worker in &cluster.workers {
             if worker.instance.is_none() && !worker.is_draining {
@@ -140,6 +143,8 @@ impl Sizing {
                 let slots = sizing.pool(pool).for_memory + count * limits.slots;
                 if slots <= sizing.task_managers_left(pool) * limits.slots {
                     sizing.pool_mut(pool).for_memory = slots;
+                } else {
+                    sizing.lacks_memory = true;
                 }
             }
         }
@@ -187,6 +192,11 @@ impl Sizing {
     /// Whether the owner's demand exceeds the limit.
     pub fn is_refused(&self, owner: &str) -> bool {
         self.refused.contains(owner)
+    }
+
+    /// Whether it refuses something that the other sizing grants.
+    pub(crate) fn refuses_more_than(&self, other: &Self) -> bool {
+        !self.refused.is_subset(&other.refused) || (self.lacks_memory && !other.lacks_memory)
     }
 
     pub(crate) fn pools(&self) -> impl Iterator<Item = &Pool> {

@@ -8,12 +8,14 @@ use std::cell::{Ref, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 
 use weir_common::job_memory::Need;
-use weir_provisioner::{Cluster, Culprit, Demand, Pool, PoolName, Suspects, Worker};
+use weir_provisioner::{Cluster, Crash, Culprit, Demand, Limits, Pool, PoolName, Suspects, Worker};
 
 use super::{Member, Members};
 
 /// Task managers whose jobs are remembered until it is known whether they crashed.
 const SILENT_MAX: usize = 1024;
+/// A task manager went away together with another if it has not been heard since, give or take this long.
+const TOGETHER_MS: i64 = 250;
 
 /// The needs of a job that has not ended.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -105,8 +107,19 @@ pub(super) struct Pools {
     last_booking: u64,
     returning: RefCell<Returning>,
     suspects: Suspects,
-    /// The owners that were on each provisioned task manager when its heartbeat timed out.
-    silent: BTreeMap<String, BTreeSet<String>>,
+    /// The provisioned task managers that went away, until it is known whether they crashed.
+    silent: BTreeMap<String, Crash>,
+    wave: Wave,
+}
+
+/// The cluster at the moment when the first of several task managers went away.
+#[derive(Debug, Default)]
+struct Wave {
+    number: u64,
+    /// The latest heartbeat at that time.
+    heard_ms: i64,
+    /// The owners on each provisioned task manager. A job that then restarts on a dead one has not crashed it.
+    owners: BTreeMap<String, BTreeSet<String>>,
 }
 
 pub(super) fn optional(name: &str) -> Pool {
@@ -427,27 +440,68 @@ impl Members {
         if member.instance.is_empty() || member.is_leaving() {
             return;
         }
-        let holders = self.holders(id);
-        let claims = holders.iter().filter_map(|job_id| self.claim(job_id));
-        let shared = claims.filter(|claim| !claim.is_dedicated);
-        let owners = shared.map(|claim| claim.owner.clone()).collect();
-        self.departures.add(id, &member.instance, holders);
-        if self.pools.silent.len() >= SILENT_MAX {
-            self.pools.silent.pop_first();
+        let wave = &self.pools.wave;
+        if member.heard_ms > wave.heard_ms + TOGETHER_MS || !wave.owners.contains_key(id) {
+            self.pools.wave = self.next_wave(id, member);
         }
-        self.pools.silent.insert(member.instance.clone(), owners);
+        self.departures.add(id, &member.instance, self.holders(id));
+        let Pools { silent, wave, .. } = &mut self.pools;
+        if silent.len() >= SILENT_MAX {
+            silent.pop_first();
+        }
+        let crash = Crash {
+            wave: wave.number,
+            task_managers: wave.owners.len(),
+            owners: wave.owners.get(id).cloned().unwrap_or_default(),
+        };
+        silent.insert(member.instance.clone(), crash);
+    }
+
+    fn next_wave(&self, id: &str, lost: &Member) -> Wave {
+        let others = self
+            .members
+            .iter()
+            .map(|(id, member)| (id.as_str(), member));
+        let provisioned = others
+            .chain([(id, lost)])
+            .filter(|(_, member)| !member.instance.is_empty());
+        let owners_on = |id: &str| {
+            let holders = self.holders(id);
+            let claims = holders.iter().filter_map(|job_id| self.claim(job_id));
+            let shared = claims.filter(|claim| !claim.is_dedicated);
+            shared
+                .map(|claim| claim.owner.clone())
+                .collect::<BTreeSet<_>>()
+        };
+        Wave {
+            number: self.pools.wave.number + 1,
+            heard_ms: provisioned
+                .clone()
+                .map(|(_, member)| member.heard_ms)
+                .fold(lost.heard_ms, i64::max),
+            owners: provisioned
+                .map(|(id, _)| (id.to_owned(), owners_on(id)))
+                .collect(),
+        }
     }
 
     /// A provisioned task manager has crashed: its former jobs become suspects, once.
     pub fn blame(&mut self, instance: &str, now_ms: i64) {
-        if let Some(owners) = self.pools.silent.remove(instance) {
-            self.pools.suspects.crashed(&owners, now_ms);
+        if let Some(crash) = self.pools.silent.remove(instance) {
+            self.pools.suspects.crashed(crash, now_ms);
             self.version += 1;
         }
     }
 
     pub fn take_culprits(&mut self) -> Vec<Culprit> {
         self.pools.suspects.take_culprits()
+    }
+
+    /// See [`Suspects::make_room`].
+    pub fn make_room(&mut self, limits: Limits, cluster: &Cluster) -> bool {
+        let has_changed = self.pools.suspects.make_room(limits, cluster);
+        self.version += u64::from(has_changed);
+        has_changed
     }
 
     /// Clears the suspects that have ended or are dedicated, and those that `has_room` rejects.

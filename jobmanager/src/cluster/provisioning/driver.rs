@@ -122,7 +122,10 @@ impl Driver {
             self.cluster.lease_ms(),
         );
         let mut members = self.cluster.members.lock();
-        let cluster = members.cluster(is_settling);
+        let mut cluster = members.cluster(is_settling);
+        while members.make_room(self.limits, &cluster) {
+            cluster = members.cluster(is_settling);
+        }
         // A suspect for which there is no task manager is better off in the shared pool.
         let sizing = Sizing::new(self.limits, &cluster);
         members.clear_suspects(now_ms, |owner| !sizing.is_refused(owner));

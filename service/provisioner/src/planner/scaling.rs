@@ -37,6 +37,9 @@ impl Planner {
                 let delays = self.delays(pool, target, is_starved);
                 actions.extend(self.shrink(now_ms, pool, target + surge, delays));
                 actions.extend(self.replace_outdated(now_ms, pool, target));
+                if is_starved && target == 0 && PoolName::of(pool).is_quarantine() {
+                    actions.extend(self.evict(now_ms, pool));
+                }
             }
         }
         let missing = |pool| {
@@ -45,6 +48,17 @@ impl Planner {
         };
         self.missing_slots = pools.iter().map(missing).sum();
         actions
+    }
+
+    /// Stops the instances of a lifted quarantine without waiting for their jobs to move, because those may need their room.
+    fn evict(&mut self, now_ms: u64, pool: &Pool) -> Vec<Action> {
+        let own = self.instances.iter_mut().filter(|(_, tracked)| {
+            tracked.pool == *pool
+                && tracked.is_movable
+                && matches!(tracked.phase, Phase::Serving | Phase::Retiring)
+        });
+        own.map(|(name, tracked)| tracked.stop(name, StopMode::Drain, now_ms))
+            .collect()
     }
 
     fn is_full(&self) -> bool {

@@ -80,6 +80,48 @@ fn at_the_maximum_a_dedicated_application_does_not_wait_for_the_delays() {
 }
 
 #[test]
+fn a_lifted_quarantine_frees_its_task_manager_although_its_job_cannot_move_yet() {
+    let limits = Limits {
+        min_task_managers: 0,
+        max_task_managers: 2,
+        slots: 4,
+        spare_slots: 0,
+        has_profiles: false,
+    };
+    let workers = [("shared", None, 4), ("apart", Some("quarantine/1"), 1)].map(
+        |(name, pool, used_slots)| Worker {
+            instance: Some(name.to_owned()),
+            pool: pool.map(str::to_owned),
+            slots: 4,
+            used_slots,
+            is_movable: true,
+            ..Worker::default()
+        },
+    );
+    let listed = workers.iter().map(|worker| Instance {
+        name: worker.instance.clone().unwrap(),
+        pool: worker.pool.clone(),
+        state: InstanceState::Running,
+        outdated: false,
+    });
+    let mut planner = Planner::new(limits, TIMING, "tm".to_owned());
+    planner.step(0, Event::Listed(Ok(listed.collect())));
+    let cluster = Cluster {
+        workers: workers.into(),
+        demands: vec![crate::Demand {
+            slots: 8,
+            ..Default::default()
+        }],
+        ..Cluster::default()
+    };
+    let actions = planner.step(TIMING.settle_ms, Event::Observed(&cluster));
+    assert_eq!(
+        actions.last(),
+        Some(&Action::Stop("apart".to_owned(), StopMode::Drain))
+    );
+}
+
+#[test]
 fn a_new_leader_adopts_every_instance() {
     let mut sim = Simulation::new(0, 9, 1);
     sim.submit("a", 4, false);

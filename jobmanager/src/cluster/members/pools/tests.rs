@@ -128,6 +128,38 @@ fn only_a_confirmed_crash_makes_suspects() {
     assert_eq!(members.pool_of("a1"), "a");
 }
 
+#[test]
+fn jobs_that_restart_on_task_managers_that_are_already_dead_are_no_suspects() {
+    for count in [2, 6] {
+        let mut members = Members::default().isolating_after(3);
+        let jobs = &["a1", "b1", "c1", "d1", "e1", "f1"][..count];
+        for round in 0..4 {
+            let hosts = Vec::from_iter((0..count).map(|number| format!("t{round}-{number}")));
+            for (host, job) in hosts.iter().zip(jobs) {
+                register(&mut members, host, "", 8);
+                claim(&mut members, job, 1, false);
+                let place = v1::SlotPlace {
+                    task_manager_id: host.clone(),
+                    ..Default::default()
+                };
+                members.hold(job, &[place]);
+            }
+            for host in &hosts {
+                let hit = members.holders(host);
+                members.remove(host);
+                for job in hit {
+                    members.release(&job);
+                    allocate(&mut members, &job, 1);
+                }
+            }
+            assert!(
+                jobs.iter().all(|job| members.pool_of(job).is_empty()),
+                "{count} in round {round}"
+            );
+        }
+    }
+}
+
 /// Gives the job its slots and records the attempt.
 fn run(members: &mut Members, id: &str, slots: usize) {
     claim(members, id, slots, false);
