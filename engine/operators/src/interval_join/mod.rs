@@ -9,8 +9,7 @@
 
 mod rule;
 
-use weir_common::limits::BATCH_ROWS;
-use weir_dataflow::{Batch, Error, OpenContext, OperatorStates, Output, Result};
+use weir_dataflow::{Batch, Error, OpenContext, OperatorStates, Result};
 use weir_layout::tables::{self, Declare, JoinSide, preserves};
 use weir_proto::v1;
 use weir_proto::v1::JoinKind;
@@ -18,12 +17,10 @@ use weir_proto::v1::JoinKind;
 use crate::join::joiner::{Input, Joiner};
 use crate::join::probe::decode;
 use crate::late::LateRows;
+use crate::page::Page;
 use crate::progress::Progress;
 use crate::state::{Context, Due, KeyedOperator, NONE, Table, Ttl, rows_of};
 use rule::Interval;
-
-/// Padded rows that a call emits without room downstream.
-const FREE_ROWS: usize = if cfg!(test) { 1 } else { BATCH_ROWS };
 
 /// See [`v1::IntervalJoin`].
 pub struct IntervalJoin {
@@ -170,45 +167,47 @@ impl IntervalJoin {
 
     /// Ends the cached rows and then the stored ones, for as long as there is room for the padded ones.
     fn end_due(&mut self, context: &mut Context<'_>) -> Result<()> {
-        let mut emitted = 0;
+        let mut emitted = context.state.page();
         while let Some(mut due) = self.due.take() {
-            let mut rows = self.end_cached(context.out)?;
-            if rows.is_none() {
+            if !self.end_cached(&mut emitted, context)? {
                 if !self.joiner.store.load_due(&mut due, &mut context.state)? {
                     break;
                 }
                 // Before an eviction can drop them again.
-                rows = self.end_cached(context.out)?;
+                while self.end_cached(&mut emitted, context)? {}
             }
             self.due = Some(due);
             context.state.fit(&mut [&mut self.joiner.store], 0)?;
-            emitted += rows.unwrap_or(0);
-            if emitted > FREE_ROWS && !context.out.has_room()? {
+            if emitted.is_full() && !context.out.has_room()? {
                 break;
             }
         }
         Ok(())
     }
 
-    /// Ends some cached rows of one input. Returns how many of them it emitted with NULLs, or `None` if none were due.
-    fn end_cached(&mut self, out: &mut dyn Output) -> Result<Option<usize>> {
-        let store = &mut self.joiner.store;
-        let due = (0..2).find_map(|input| Some((input, store.take_due(input, self.now_ms)?)));
+    /// Ends a page of cached rows, and counts those that it emits with NULLs. Returns `false` if none were due.
+    fn end_cached(&mut self, emitted: &mut Page, context: &mut Context<'_>) -> Result<bool> {
+        let (store, page) = (&mut self.joiner.store, context.state.page());
+        let due = (0..2).find_map(|input| Some((input, store.take_due(input, self.now_ms, page)?)));
         let Some((input, mut alone)) = due else {
-            return Ok(None);
+            return Ok(false);
         };
         let side = &store.sides[input];
         alone.retain(|entry| side.spec.tracks_matches && side.matches(*entry) == 0);
-        for entries in alone.chunks(BATCH_ROWS) {
+        if !alone.is_empty() {
+            emitted.add(
+                alone.len(),
+                alone.iter().map(|entry| side.row(*entry).len()).sum(),
+            );
             let mut columns = Vec::new();
             for (number, side) in store.sides.iter().enumerate() {
                 let own = |entry: &u32| if number == input { *entry } else { NONE };
-                columns.extend(decode(side, entries.iter().map(own))?);
+                columns.extend(decode(side, alone.iter().map(own))?);
             }
-            let rows = rows_of(&self.joiner.output, columns, entries.len())?;
-            out.emit(Batch::inserts(rows))?;
+            let rows = rows_of(&self.joiner.output, columns, alone.len())?;
+            context.out.emit(Batch::inserts(rows))?;
         }
-        Ok(Some(alone.len()))
+        Ok(true)
     }
 }
 

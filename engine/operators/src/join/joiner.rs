@@ -15,6 +15,7 @@ use super::keys::JoinKeys;
 use super::output::Changes;
 use super::primary_key::PrimaryKey;
 use super::probe::{Chunk, Condition, Pairs};
+use crate::page::Page;
 use crate::state::{Context, JoinTable, Pages, State, Ttl};
 
 /// Steps of a call that need no room downstream. An ordinary batch takes no more, so it never delays an unaligned checkpoint.
@@ -146,7 +147,7 @@ impl<R: Rule> Joiner<R> {
                     self.turn_page(chunk, &mut context.state)?
                 }
                 Some(mut chunk) => {
-                    self.join_part(&mut chunk)?
+                    self.join_part(&mut chunk, context.state.page())?
                         .map_or(Ok(()), |part| context.out.emit(part))?;
                     Some(chunk)
                 }
@@ -232,10 +233,10 @@ impl<R: Rule> Joiner<R> {
     }
 
     /// The next part of the chunk's result.
-    fn join_part(&mut self, chunk: &mut Chunk) -> Result<Option<Batch>> {
+    fn join_part(&mut self, chunk: &mut Chunk, page: Page) -> Result<Option<Batch>> {
         let (rule, store, pairs) = (&self.rule, &mut self.store, &mut self.pairs);
         if self.changes.is_empty() {
-            pairs.find(chunk, &mut store.sides, |row| rule.span(row..row + 1));
+            pairs.find(chunk, &mut store.sides, page, |row| rule.span(row..row + 1));
             if let Some(condition) = &self.condition {
                 pairs.test(condition, chunk, &store.sides)?;
             }
@@ -246,7 +247,8 @@ impl<R: Rule> Joiner<R> {
             let finished = first..chunk.finished;
             rule.apply(chunk, (pairs, finished), store, &mut self.changes);
         }
-        self.changes.take(chunk, pairs, &store.sides, &self.output)
+        self.changes
+            .take(chunk, pairs, &store.sides, &self.output, page)
     }
 
     /// Loads the next pages for the chunk. If there are none, it stores the chunk's rows and returns `None`.

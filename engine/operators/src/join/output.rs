@@ -6,7 +6,8 @@ use arrow::array::{ArrayRef, RecordBatch, UInt32Array};
 use arrow::datatypes::SchemaRef;
 use weir_dataflow::{Batch, Result, RowKind};
 
-use super::probe::{Chunk, PART_BYTES, Pairs, decode, take_all};
+use super::probe::{Chunk, Pairs, decode, take_all};
+use crate::page::Page;
 use crate::state::{NONE, Side, rows_of};
 
 /// A row of the result.
@@ -41,13 +42,14 @@ impl Changes {
         pairs: &Pairs,
         sides: &[Side],
         output: &SchemaRef,
+        mut page: Page,
     ) -> Result<Option<Batch>> {
-        let (mut taken, mut room) = (Vec::with_capacity(self.0.len()), PART_BYTES);
-        while let Some((change, copies)) = self.0.front_mut().filter(|_| room > 0) {
+        let mut taken = Vec::with_capacity(self.0.len());
+        while let Some((change, copies)) = self.0.front_mut().filter(|_| !page.is_full()) {
             taken.push(*change);
             *copies -= 1;
             if *copies > 0 {
-                room = room.saturating_sub(pairs.cost(change.pair as usize, chunk, sides));
+                page.add(1, pairs.bytes(change.pair as usize, chunk, sides));
             } else {
                 self.0.pop_front();
             }

@@ -13,11 +13,8 @@ use weir_dataflow::{Batch, OperatorInfo, Result, RowKind};
 use weir_proto::v1;
 
 use crate::failed_rows::FailedRows;
+use crate::page::Page;
 use crate::state::{NONE, Side, rows_of};
-
-/// The pairs, and the bytes of their rows, that are tested and emitted together.
-const PART_PAIRS: usize = if cfg!(test) { 3 } else { 8192 };
-pub const PART_BYTES: usize = 4 << 20;
 
 /// Rows of one input that are joined together.
 pub struct Chunk {
@@ -109,25 +106,27 @@ impl Pairs {
         }
     }
 
-    /// Replaces the pairs by the next ones. `span` gives the times of a row's partners, if these are limited.
+    /// Replaces the pairs by the next page of them. `span` gives the times of a row's partners, if these are limited.
     pub fn find(
         &mut self,
         chunk: &Chunk,
         sides: &mut [Side],
+        mut page: Page,
         span: impl Fn(usize) -> Option<RangeInclusive<i64>>,
     ) {
         self.members.iter_mut().for_each(Vec::clear);
-        let mut room = PART_BYTES;
         for row in self.rows.clone() {
             // A sink combines the two rows of an update only if they are in one batch.
-            if room == 0 && (self.is_within_row || chunk.batch.kind(row) != RowKind::UpdateAfter) {
+            if page.is_full()
+                && (self.is_within_row || chunk.batch.kind(row) != RowKind::UpdateAfter)
+            {
                 return;
             }
             self.is_within_row = self.is_within_row || self.start_row(chunk, row, sides, &span);
             while self.is_within_row {
                 self.is_within_row = self.push_next();
-                room = room.saturating_sub(self.cost(self.members[0].len() - 1, chunk, sides));
-                if room == 0 && self.is_within_row {
+                page.add(1, self.bytes(self.members[0].len() - 1, chunk, sides));
+                if page.is_full() && self.is_within_row {
                     return;
                 }
             }
@@ -174,15 +173,15 @@ impl Pairs {
         !carries
     }
 
-    /// The share of [`PART_BYTES`] that a pair takes.
+    /// The size of a pair's rows.
     #[inline]
-    pub fn cost(&self, pair: usize, chunk: &Chunk, sides: &[Side]) -> usize {
+    pub fn bytes(&self, pair: usize, chunk: &Chunk, sides: &[Side]) -> usize {
         let members = self.members.iter().zip(sides).enumerate();
         let bytes = members.map(|(input, (members, side))| match input == chunk.input {
             true => chunk.encoded.get(members[pair] as usize).len(),
             false => side.row(members[pair]).len(),
         });
-        bytes.sum::<usize>().max(PART_BYTES / PART_PAIRS)
+        bytes.sum()
     }
 
     /// Keeps the pairs that fulfil the condition.

@@ -28,7 +28,7 @@ use weir_proto::v1::match_recognize::Skip as SkipKind;
 
 use crate::calc::expression_error;
 use crate::failed_rows::FailedRows;
-use crate::input::{check_kinds, schemas};
+use crate::input::check_kinds;
 use crate::late::LateRows;
 use crate::progress::Progress;
 use crate::rank::order::comparable;
@@ -46,7 +46,6 @@ use values::{Condition, Values};
 pub struct MatchRecognize {
     time_column: usize,
     holds_watermark: bool,
-    input: SchemaRef,
     output: SchemaRef,
     encoder: KeyEncoder,
     pattern: Pattern,
@@ -120,7 +119,6 @@ impl KeyedOperator for MatchRecognize {
         (runs, pending): Self::Tables,
         context: &OpenContext,
     ) -> Result<Self> {
-        let [input] = schemas(context)?;
         let encoder = runs.key.encoder()?;
         let values = Values::new(spec, &runs.row)?;
         let variables = spec.pattern.iter().enumerate();
@@ -139,7 +137,6 @@ impl KeyedOperator for MatchRecognize {
         Ok(Self {
             time_column,
             holds_watermark: spec.holds_watermark,
-            input: input.clone(),
             output: output.clone(),
             encoder,
             pattern: pattern(spec)?,
@@ -192,24 +189,29 @@ impl KeyedOperator for MatchRecognize {
             &vec![context.now_ms; batch.num_rows()],
             context,
         )?;
-        self.expire(context.now_ms, context)
+        while self.expire(context.now_ms, context)? {}
+        Ok(())
     }
 
     fn watermark(&mut self, watermark_ms: i64, context: &mut Context<'_>) -> Result<i64> {
         if let Some(pending) = &mut self.pending {
             self.progress.advance(watermark_ms);
-            let taken = pending.take_until(watermark_ms, &mut context.state)?;
-            if !taken.is_empty() {
-                let rows = self.in_order(concat_batches(&self.input, &taken)?, self.time_column)?;
+            let step_ms = pending.step_towards(watermark_ms);
+            let order = |rows| in_order(rows, self.time_column, &self.order);
+            let rows = pending.take_page(step_ms, order, &mut context.state)?;
+            context.repeat_watermark = pending.has_due_rows() || step_ms < watermark_ms;
+            if let Some(rows) = rows {
                 let times = millis(rows.column(self.time_column))?;
                 self.take_rows(&rows, times.values(), context)?;
             }
         }
         // In processing time, only the end of the input precedes the clock.
         if self.pending.is_some() || watermark_ms == i64::MAX {
-            self.expire(watermark_ms, context)?;
+            while !context.repeat_watermark && self.expire(watermark_ms, context)? {
+                context.repeat_watermark = !context.out.has_room()?;
+            }
         }
-        match self.holds_watermark && watermark_ms != i64::MAX {
+        match self.holds_watermark && watermark_ms != i64::MAX && !context.repeat_watermark {
             true => self.held_watermark(watermark_ms, &mut context.state),
             false => Ok(watermark_ms),
         }
@@ -239,28 +241,6 @@ impl MatchRecognize {
         );
         let rows = filter_record_batch(rows, &in_time)?;
         pending.add(&rows, millis(rows.column(time))?.values())
-    }
-
-    /// Rows sorted by time and by what else ORDER BY says; equal ones as they came.
-    fn in_order(&self, rows: RecordBatch, time: usize) -> Result<RecordBatch> {
-        let mut columns = vec![SortColumn {
-            values: rows.column(time).clone(),
-            options: None,
-        }];
-        columns.extend(self.order.iter().map(|key| SortColumn {
-            values: comparable(rows.column(key.column as usize)),
-            options: Some(SortOptions {
-                descending: key.descending,
-                nulls_first: key.nulls_first,
-            }),
-        }));
-        let came: ArrayRef = Arc::new(UInt32Array::from_iter_values(0..rows.num_rows() as u32));
-        columns.push(SortColumn {
-            values: came,
-            options: None,
-        });
-        let order = lexsort_to_indices(&columns, None)?;
-        Ok(take_record_batch(&rows, &order)?)
     }
 
     /// Steps the runs of the rows' partitions, and emits the matches.
@@ -346,6 +326,28 @@ impl MatchRecognize {
         }
         Ok(())
     }
+}
+
+/// Rows sorted by time and by what else ORDER BY says; equal ones as they came.
+fn in_order(rows: RecordBatch, time: usize, order: &[v1::SortColumn]) -> Result<RecordBatch> {
+    let mut columns = vec![SortColumn {
+        values: rows.column(time).clone(),
+        options: None,
+    }];
+    columns.extend(order.iter().map(|key| SortColumn {
+        values: comparable(rows.column(key.column as usize)),
+        options: Some(SortOptions {
+            descending: key.descending,
+            nulls_first: key.nulls_first,
+        }),
+    }));
+    let came: ArrayRef = Arc::new(UInt32Array::from_iter_values(0..rows.num_rows() as u32));
+    columns.push(SortColumn {
+        values: came,
+        options: None,
+    });
+    let order = lexsort_to_indices(&columns, None)?;
+    Ok(take_record_batch(&rows, &order)?)
 }
 
 #[cfg(test)]

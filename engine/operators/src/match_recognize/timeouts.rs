@@ -42,29 +42,30 @@ impl MatchRecognize {
         })
     }
 
-    /// Gives up the runs that are too long at `now_ms`, and emits the matches that have waited for them.
-    pub(super) fn expire(&mut self, now_ms: i64, context: &mut Context<'_>) -> Result<()> {
-        while self
+    /// Gives up some runs that are too long at `now_ms`, and emits the matches that have waited for them. Returns whether to call again.
+    pub(super) fn expire(&mut self, now_ms: i64, context: &mut Context<'_>) -> Result<bool> {
+        if !self
             .timeouts
             .take_due(now_ms, &mut self.keys, &mut context.state)?
         {
-            self.partitions
-                .resolve(&mut self.keys, &mut context.state)?;
-            self.partitions.group(&mut self.keys);
-            for index in 0..self.keys.distinct.len() {
-                let slot = self.keys.distinct[index];
-                let held_ms = self.partitions.get(slot).hold_ms();
-                let found = self.time_out(slot, now_ms)?;
-                self.found
-                    .extend(found.into_iter().map(|matched| (slot, matched)));
-                if now_ms != i64::MAX {
-                    self.set_timers(slot, held_ms);
-                }
-            }
-            self.emit(context)?;
-            context.state.fit(&mut self.tables(), 0)?;
+            return Ok(false);
         }
-        Ok(())
+        self.partitions
+            .resolve(&mut self.keys, &mut context.state)?;
+        self.partitions.group(&mut self.keys);
+        for index in 0..self.keys.distinct.len() {
+            let slot = self.keys.distinct[index];
+            let held_ms = self.partitions.get(slot).hold_ms();
+            let found = self.time_out(slot, now_ms)?;
+            self.found
+                .extend(found.into_iter().map(|matched| (slot, matched)));
+            if now_ms != i64::MAX {
+                self.set_timers(slot, held_ms);
+            }
+        }
+        self.emit(context)?;
+        context.state.fit(&mut self.tables(), 0)?;
+        Ok(true)
     }
 
     fn time_out(&mut self, slot: u32, now_ms: i64) -> Result<Vec<Match>> {

@@ -9,6 +9,7 @@ use std::collections::HashMap;
 use arrow::array::{BooleanArray, RecordBatch, UInt32Array};
 use arrow::compute::{concat_batches, filter_record_batch, not, take_record_batch};
 use bytes::Bytes;
+use weir_common::limits::BATCH_ROWS;
 use weir_dataflow::key::KeyEncoder;
 use weir_dataflow::{Batch, Error, OpenContext, OperatorStates, Result};
 use weir_layout::tables::{self, Batches, Declare};
@@ -22,8 +23,6 @@ use crate::state::{BufferTable, Context, KeyedOperator, SparseBuffer, State, Tab
 use crate::window::{WindowKey, millis, split_by_window};
 use external::ExternalSort;
 
-/// Rows that are emitted together.
-const EMITTED_ROWS: usize = 4096;
 /// All rows, if there is no time.
 const END_OF_DATA: WindowKey = (i64::MAX, i64::MAX);
 /// Rows that were taken back: each is one less of those above.
@@ -171,8 +170,8 @@ impl Sort {
         };
         let rows = &concat_batches(first.schema_ref(), parts)?;
         let sorted = self.sorted(rows)?;
-        for from in (0..sorted.len()).step_by(EMITTED_ROWS) {
-            let part = sorted.slice(from, EMITTED_ROWS.min(sorted.len() - from));
+        for from in (0..sorted.len()).step_by(BATCH_ROWS) {
+            let part = sorted.slice(from, BATCH_ROWS.min(sorted.len() - from));
             let part = take_record_batch(rows, &part)?;
             context.out.emit(Batch::inserts(part))?;
         }

@@ -2,16 +2,14 @@
 //!
 //! An input may have an index of its entries: time (order-preserving), the entry's key → version.
 
-use weir_common::key_group::KeyGroup;
+use weir_common::key_group::{KeyGroup, hash_key};
 use weir_dataflow::Result;
 
 use super::JoinTable;
 use super::entry::decode;
 use crate::codec::{Reader, ordered};
+use crate::page::Page;
 use crate::state::State;
-
-/// Index entries that are read before their rows are loaded, which bounds the memory of a step.
-const LOOKED_AT: usize = if cfg!(test) { 3 } else { 4096 };
 
 /// The position of a search for due entries.
 pub struct Due {
@@ -39,13 +37,12 @@ pub(super) fn index_key(time_ms: i64, key: &[u8]) -> Vec<u8> {
 }
 
 impl JoinTable {
-    /// Ends some cached entries whose time is before `now_ms` and returns them, or `None` if none are left. One call takes all
-    /// that [`Self::load_due`] has loaded. Without an index, some may stay a little longer.
-    pub fn take_due(&mut self, input: usize, now_ms: i64) -> Option<Vec<u32>> {
+    /// Ends a page of the cached entries whose time is before `now_ms` and returns them, or `None` if none are left.
+    pub fn take_due(&mut self, input: usize, now_ms: i64, page: Page) -> Option<Vec<u32>> {
         let side = &mut self.sides[input];
         let mut ending = std::mem::take(&mut side.ending);
         ending.learn(side);
-        let mut due = ending.take(now_ms, side.spec.time_index.is_some(), LOOKED_AT);
+        let mut due = ending.take(side, now_ms, page);
         side.ending = ending;
         if due.is_empty() {
             return None;
@@ -55,7 +52,7 @@ impl JoinTable {
         Some(due)
     }
 
-    /// Loads the next stored entries that are due, once the cached ones are taken. Returns `false` if the search is over.
+    /// Loads a page of the stored entries that are due, once the cached ones are taken. Returns `false` if the search is over.
     pub fn load_due(&mut self, due: &mut Due, state: &mut State<'_>) -> Result<bool> {
         let searched = |input: usize| {
             let side = &self.sides[input];
@@ -67,11 +64,12 @@ impl JoinTable {
         let (groups, table) = (state.backend.key_groups(), self.sides[input].table);
         let first = index_key(due.span_ms.0, &[]);
         let (group, from) = due.from.take().unwrap_or((groups.first, first.clone()));
-        let mut keys = Vec::new();
+        let (mut keys, mut page, weights) = (Vec::new(), state.page(), &state.protocol.weights);
         let mut visit = |_, entry: &[u8], _: &[u8]| {
             let mut reader = Reader(entry);
-            match keys.len() < LOOKED_AT {
-                true => keys.push(reader.ordered().map(|_| reader.0.to_vec())?),
+            reader.ordered()?;
+            match page.admit(weights.of(hash_key(Reader(reader.0).bytes()?))) {
+                true => keys.push(reader.0.to_vec()),
                 false => due.from = Some((group, entry.to_vec())),
             }
             Ok(due.from.is_none())

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::Side;
+use crate::page::Page;
 
 /// Times that share a list. What ends in the middle of one is found by a look at all of it.
 const SPAN_MS: i64 = 64;
@@ -30,12 +31,11 @@ impl Ending {
         self.known = side.len();
     }
 
-    /// Takes out the entries that were touched last before `now_ms`; if not `exactly`, some of them may stay for a moment.
-    /// It stops soon after `limit` entries.
-    pub fn take(&mut self, now_ms: i64, exactly: bool, limit: usize) -> Vec<u32> {
+    /// Takes out a page of the entries that were touched last before `now_ms`. Without an index, some may stay for a moment.
+    pub fn take(&mut self, side: &Side, now_ms: i64, mut page: Page) -> Vec<u32> {
         self.ended_ms = Some(now_ms);
-        let mut taken = Vec::new();
-        while taken.len() <= limit
+        let (exactly, mut taken) = (side.spec.time_index.is_some(), Vec::new());
+        while !page.is_full()
             && let Some(mut first) = self.lists.first_entry()
         {
             let now = now_ms.div_euclid(SPAN_MS);
@@ -43,13 +43,14 @@ impl Ending {
                 break;
             }
             let list = first.get_mut();
-            list.retain(|(last_ms, entry)| {
-                let ends = *last_ms < now_ms;
-                if ends {
-                    taken.push(*entry);
+            for (_, entry) in list.extract_if(.., |(last_ms, _)| *last_ms < now_ms) {
+                taken.push(entry);
+                // Only an input with an index emits what ends.
+                page.add(1, if exactly { side.row(entry).len() } else { 0 });
+                if page.is_full() {
+                    break;
                 }
-                !ends
-            });
+            }
             if !list.is_empty() {
                 break;
             }
