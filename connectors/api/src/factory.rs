@@ -155,6 +155,11 @@ pub trait SourceFactory {
         )))
     }
 
+    /// Whether the positions of a snapshot are beyond a record that has passed [`Self::check_skipped_record`]. `None` if they do not tell.
+    fn has_passed(&self, _positions: &[Bytes], _record: &v1::RecordPosition) -> Option<bool> {
+        None
+    }
+
     /// The positions of a snapshot that belong to one of the table's [`Location::names`]. `None` if they do not tell where
     /// to continue. A connector whose tables can have several names must implement it.
     fn positions_of(&self, _name: &str, positions: &[Bytes]) -> Option<Vec<Bytes>> {

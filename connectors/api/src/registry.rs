@@ -183,6 +183,17 @@ impl ConnectorRegistry {
         })
     }
 
+    /// See [`SourceFactory::has_passed`].
+    pub fn has_passed(
+        self,
+        connector: &str,
+        positions: &[bytes::Bytes],
+        record: &v1::RecordPosition,
+    ) -> bool {
+        let factory = self.source(connector);
+        factory.is_ok_and(|factory| factory.has_passed(positions, record) == Some(true))
+    }
+
     /// See [`SourceFactory::positions_of`].
     pub fn positions_of(
         self,

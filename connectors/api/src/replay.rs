@@ -5,6 +5,9 @@ use std::fmt::Display;
 use weir_common::problem::ACCEPT_INEXACT;
 use weir_dataflow::Error;
 
+/// The metadata column with which the check of a replay dates a table's records.
+pub const RECORD_TIME_COLUMN: &str = "$record_time";
+
 /// Whether a table can be read again up to the positions of a snapshot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Replayable {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use arrow::datatypes::{Schema, SchemaRef};
+use bytes::Bytes;
 use weir_connectors_api::columns::check_metadata;
 use weir_connectors_api::replay::Replayable;
 use weir_connectors_api::skipped_records::{check_offset, invalid_split};
@@ -21,6 +22,7 @@ use weir_proto::v1;
 use crate::option_classes::OPTION_CLASSES;
 use crate::options::{Gathering, SinkOptions, SourceOptions};
 use crate::partition::{self, Partitioner};
+use crate::positions::Positions;
 use crate::{content, sink, source};
 
 /// The connectors of this crate.
@@ -133,6 +135,17 @@ impl SourceFactory for FileSystem {
             ));
         }
         check_offset::<u64>(&position.offset, "the byte at which the record starts")
+    }
+
+    fn has_passed(&self, positions: &[Bytes], record: &v1::RecordPosition) -> Option<bool> {
+        let (read, name) = (Positions::decode(positions, |_| true).ok()?, &record.split);
+        // A URL ends with the path below the table's directory.
+        let starts = name.match_indices('/').map(|(index, _)| index + 1);
+        let progress = [0]
+            .into_iter()
+            .chain(starts)
+            .find_map(|start| read.get(&name[start..]))?;
+        Some(progress.position.offset()? > record.offset.parse().ok()?)
     }
 
     /// A monitored directory need not exist.

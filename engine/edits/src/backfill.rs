@@ -19,7 +19,7 @@ pub(crate) use exactness::uses_of_clock;
 pub use exactness::{contents_after_edit, follows_watermark};
 
 use crate::checkpoint::Checkpoint;
-use crate::ledger::{History, Operation, Start};
+use crate::ledger::{Hazard, History, Operation, Start};
 use error::Result;
 use plan::{Node, Plan};
 use sinks::Route;
@@ -36,8 +36,8 @@ pub struct Request<'a> {
     pub history: &'a History,
     /// What the user has asked for.
     pub options: v1::Backfill,
-    /// What the previous version has left in its sinks.
-    pub contents: v1::SinkContents,
+    /// The previous version was stopped with a drain.
+    pub was_drained: bool,
     /// The previous version has ended without a final checkpoint.
     pub was_interrupted: bool,
     /// The connectors of both plans.
@@ -102,6 +102,9 @@ impl<'a> Backfill<'a> {
             let reason = "the previous version has ended without a final checkpoint or soon after a failure, so its sinks may have later rows (starting the application first avoids this)";
             findings.inexact.insert(reason.to_owned());
         }
+        if request.was_drained && routes.iter().any(Route::was_timed) {
+            findings.limitations.insert(Hazard::Drained.to_string());
+        }
         if !request.options.allow_inexact && !findings.inexact.is_empty() {
             return Err(BackfillError::Inexact(Vec::from_iter(findings.inexact)));
         }
@@ -158,25 +161,28 @@ impl<'a> Backfill<'a> {
         self.findings.warnings.iter().cloned()
     }
 
-    /// The application's ledger once the replay has written its result. `manifest` is the previous version's final checkpoint.
+    /// The ledger once the replay has written its result. `manifest` is the previous version's final checkpoint.
     ///
     /// # Errors
     /// If a plan is malformed.
-    pub fn ledger(&self, version: u64, manifest: &v1::Manifest, now_ms: i64) -> Result<v1::Ledger> {
+    pub fn ledger(&self, version: u64, manifest: &v1::Manifest) -> Result<v1::Ledger> {
+        let Request { new, history, .. } = self.request;
         let start = Start {
-            graph: self.request.new,
+            graph: new,
             state: Some(manifest),
             is_latest: true,
         };
-        let corrected = self
-            .routes
-            .iter()
-            .filter(|route| self.is_exact() && route.compares());
-        let corrected = Vec::from_iter(corrected.map(|route| route.writer.node.spec));
-        Ok(self
-            .request
-            .history
-            .after_backfill(start, version, &corrected, now_ms)?)
+        let is_corrected = |route: &&Route<'_>| {
+            let is_sound = self.is_exact() || route.contents == v1::SinkContents::Complete;
+            is_sound
+                && (route.compares() || route.previous.is_empty())
+                && !(self.request.options.allow_inexact
+                    || (self.request.was_drained && route.was_timed()))
+        };
+        let corrected = self.routes.iter().filter(is_corrected);
+        let writers = corrected.flat_map(|route| route.siblings.iter().chain([&route.writer]));
+        let sinks = Vec::from_iter(writers.map(|writer| writer.node.spec));
+        Ok(history.after_backfill(start, version, &sinks)?)
     }
 
     /// The graph of a round that reads up to a checkpoint of the previous version. All rounds have the same operators.
@@ -188,7 +194,12 @@ impl<'a> Backfill<'a> {
         round: u32,
         is_last: bool,
         manifest: &v1::Manifest,
+        ledger: v1::Ledger,
     ) -> Result<v1::JobGraph> {
+        let plan = v1::JobGraph {
+            ledger: Some(Box::new(ledger)),
+            ..self.request.new.clone()
+        };
         let checkpoint = Checkpoint::new(manifest);
         let previous = Plan::new(self.request.previous, self.request.connectors)?;
         let mut replay = v1::Replay {
@@ -196,6 +207,7 @@ impl<'a> Backfill<'a> {
             is_last,
             sources: sources::replays(&self.readings, previous, checkpoint, &self.request.options)?,
             descriptions: crate::describe::describe(self.request.new, self.request.connectors)?,
+            graph: crate::stored_graph(&plan, self.request.connectors),
             previous_python: self.request.previous.python.clone(),
             previous_java: self.request.previous.java.as_deref().cloned(),
             is_exact: self.is_exact(),
@@ -208,6 +220,9 @@ impl<'a> Backfill<'a> {
                 .filter_map(|route| route.pending_output(checkpoint))
                 .collect();
         }
-        assemble::graph(&self.request, &self.routes, replay)
+        Ok(v1::JobGraph {
+            ledger: plan.ledger,
+            ..assemble::graph(&self.request, &self.routes, replay)?
+        })
     }
 }

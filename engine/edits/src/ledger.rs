@@ -7,15 +7,17 @@ mod record;
 
 use std::collections::BTreeMap;
 
+use prost::Message as _;
 use weir_connectors_api::ConnectorRegistry;
 use weir_dataflow::Result;
-use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
+use weir_proto::v1::{self, SinkContents};
 
 use crate::location::{Table, has_other_identity, is_same_data};
 use crate::meaning::keeps_no_rows;
 pub use hazard::Hazard;
 pub use inputs::Start;
+use record::Entry;
 pub use record::remember;
 
 /// What is known of an application's tables.
@@ -25,6 +27,8 @@ pub struct History {
     pub ledger: v1::Ledger,
     /// See `ApplicationState.identities`.
     pub identities: Vec<v1::TableData>,
+    /// See `ApplicationState.skipped_records`.
+    pub skipped: Vec<v1::SkippedRecord>,
     /// The connectors of its plans.
     pub connectors: ConnectorRegistry,
 }
@@ -80,6 +84,7 @@ impl History {
         Self {
             ledger: v1::Ledger::default(),
             identities: Vec::new(),
+            skipped: Vec::new(),
             connectors,
         }
     }
@@ -91,12 +96,15 @@ impl History {
         let hazards = &mut assessment.hazards;
         match operation {
             // The job commits the output in its state, or `fit` refuses it.
-            Operation::Start(start) if start.is_latest => {
+            Operation::Start(start) => {
                 let sources = inputs::sources(start, &self.identities, self.connectors)?;
-                let readings = reading::decide(&self.ledger, &sources);
+                let earlier = (!self.is_continued_by(start))
+                    .then(|| start.state.and_then(of_snapshot).unwrap_or_default());
+                let readings = reading::decide(earlier.as_ref().unwrap_or(&self.ledger), &sources);
                 (*hazards, assessment.resumed) = (readings.hazards, readings.resumed);
+                hazards.extend(earlier.map(|_| Hazard::LaterRows));
+                hazards.extend(start.state.filter(|it| it.drained).map(|_| Hazard::Drained));
             }
-            Operation::Start(_) => hazards.push(Hazard::LaterRows),
             Operation::Rewind { snapshot_ms } => {
                 hazards.extend(
                     (snapshot_ms <= self.ledger.backfilled_ms).then_some(Hazard::Backfilled),
@@ -163,18 +171,42 @@ impl History {
         .collect()
     }
 
-    /// The ledger once a job of this version has taken a checkpoint.
+    /// An earlier snapshot stays the latest state until the job that has restored it takes a checkpoint.
+    fn is_continued_by(&self, start: Start<'_>) -> bool {
+        let own = start.state.and_then(of_snapshot);
+        start.is_latest && own.is_none_or(|own| own.serial == self.ledger.serial)
+    }
+
+    /// The application's ledger while a job has no checkpoint, and then the job's own. `contents` is the most that the job's
+    /// plan and its edit let one know of a sink.
     ///
     /// # Errors
     /// If the graph is malformed.
-    pub fn after_start(&self, start: Start<'_>, version: u64) -> Result<v1::Ledger> {
-        record::extended(
-            &self.ledger,
+    pub fn after_start(
+        &self,
+        start: Start<'_>,
+        version: u64,
+        contents: &dyn Fn(&v1::Sink) -> SinkContents,
+    ) -> Result<(v1::Ledger, v1::Ledger)> {
+        let (mut before, is_continued) = (self.ledger.clone(), self.is_continued_by(start));
+        for sink in &mut before.sinks {
+            if !is_continued && !sink.inputs.is_empty() {
+                sink.set_contents(SinkContents::Unknown);
+            }
+        }
+        let (mut own, earlier) = (before.clone(), start.state.filter(|_| !is_continued));
+        if let Some(manifest) = earlier {
+            record::return_to(&mut own, of_snapshot(manifest));
+        }
+        let entry = Entry {
+            history: self,
             start,
             version,
-            &self.identities,
-            self.connectors,
-        )
+            contents: &|sink| earlier.map_or_else(|| contents(sink), |_| SinkContents::Unknown),
+        };
+        let own = entry.added_to(own, start.state)?;
+        entry.note_attempt(&mut before, &own);
+        Ok((before, own))
     }
 
     /// The ledger once a replay has taken over from the checkpoint in `start`. `corrected` are the sinks that then have
@@ -184,21 +216,26 @@ impl History {
         start: Start<'_>,
         version: u64,
         corrected: &[&v1::Sink],
-        now_ms: i64,
     ) -> Result<v1::Ledger> {
         let mut before = self.ledger.clone();
         for data in corrected.iter().flat_map(|sink| self.data_of(sink)) {
-            before.sinks.retain(|entry| {
-                entry
-                    .data
-                    .as_ref()
-                    .is_none_or(|known| !is_same_data(known, &data))
-            });
+            let is_other = |known: &v1::TableData| !is_same_data(known, &data);
+            (before.sinks).retain(|entry| entry.data.as_ref().is_none_or(is_other));
         }
-        let mut ledger =
-            record::rebuilt(&before, start, version, &self.identities, self.connectors)?;
-        ledger.backfilled_ms = now_ms;
-        Ok(ledger)
+        let contents = |sink: &v1::Sink| {
+            if corrected.contains(&sink) {
+                SinkContents::Complete
+            } else {
+                SinkContents::Unknown
+            }
+        };
+        let entry = Entry {
+            history: self,
+            start,
+            version,
+            contents: &contents,
+        };
+        entry.added_to(before, None)
     }
 
     /// Adds what is left to know of an application that has no ledger: its plans that have run, with the current one last.
@@ -215,15 +252,27 @@ impl History {
                 state: None,
                 is_latest: false,
             };
-            self.ledger = self.after_start(start, version)?;
+            self.ledger = (self.after_start(start, version, &|_| SinkContents::Unknown)?).1;
         }
         for source in &mut self.ledger.sources {
             source.is_in_state = true;
         }
         for sink in &mut self.ledger.sinks {
-            sink.may_lack_rows = true;
+            (sink.may_lack_rows, sink.contents) = (true, None);
         }
+        self.ledger.serial = 0;
         Ok(())
+    }
+
+    /// What the current version has left in one of its sinks.
+    pub(crate) fn contents(&self, sink: &v1::Sink) -> SinkContents {
+        let of = |data: &v1::TableData| match reading::find_sink(&self.ledger, data) {
+            Some(entry) if !entry.is_detached => entry.contents(),
+            None if !self.ledger.has_unknown_past => SinkContents::Complete,
+            _ => SinkContents::Unknown,
+        };
+        let least = self.data_of(sink).iter().map(of).min();
+        least.unwrap_or(SinkContents::Complete)
     }
 
     /// Whether a sink of the current version may lack rows that its query produces.
@@ -253,6 +302,11 @@ impl History {
     fn data_of(&self, sink: &v1::Sink) -> Vec<v1::TableData> {
         Table::of_sink(sink, self.connectors).data(&self.identities)
     }
+}
+
+/// `None` unless an application has written the snapshot, with release 0.4.0 or later.
+pub fn of_snapshot(manifest: &v1::Manifest) -> Option<v1::Ledger> {
+    Some(*v1::JobGraph::decode(&manifest.graph[..]).ok()?.ledger?)
 }
 
 fn dead_letter_sinks(graph: &v1::JobGraph) -> impl Iterator<Item = &v1::Sink> {

@@ -3,10 +3,11 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use arrow::datatypes::{FieldRef, Schema};
+use arrow::datatypes::{Field, FieldRef, Schema};
 use weir_connectors_api::ConnectorRegistry;
-use weir_connectors_api::replay::Replayable;
+use weir_connectors_api::replay::{RECORD_TIME_COLUMN, Replayable};
 use weir_dataflow::schema::{decode_schema, encode_schema};
+use weir_dataflow::types::METADATA_KEY;
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
 
@@ -80,6 +81,39 @@ pub fn reads(
         }
     }
     Ok(samples)
+}
+
+/// Adds [`RECORD_TIME_COLUMN`] to the sources whose systems date their records.
+///
+/// # Errors
+/// If the graph is malformed.
+pub fn add_record_times(
+    graph: &mut v1::JobGraph,
+    connectors: ConnectorRegistry,
+) -> weir_dataflow::Result<()> {
+    for operator in graph.vertices.iter_mut().flat_map(|it| &mut it.chain) {
+        let Some(Kind::Source(source)) = &mut operator.kind else {
+            continue;
+        };
+        let table = decode_schema(&source.table_schema)?;
+        let all = connectors.describe_source(
+            &source.connector,
+            &source.options,
+            &table,
+            &source.primary_key,
+        )?;
+        let is_time = |key: &str| ["timestamp", "file.modification-time"].contains(&key);
+        if let Some((key, time)) = all.metadata.into_iter().find(|(key, _)| is_time(key)) {
+            let time = Field::new(RECORD_TIME_COLUMN, time.to_arrow(), true);
+            let mut fields = decode_schema(&source.read_schema)?.fields().to_vec();
+            fields.push(
+                time.with_metadata([(METADATA_KEY.to_owned(), key)].into())
+                    .into(),
+            );
+            source.read_schema = encode_schema(&Schema::new(fields));
+        }
+    }
+    Ok(())
 }
 
 fn check_code(graphs: [&v1::JobGraph; 2]) -> Result<(), NotComparable> {

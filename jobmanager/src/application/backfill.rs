@@ -3,14 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use prost::Message as _;
-use weir_application::reconcile::{Outcome, RecordExt as _, Round};
-use weir_common::limits::CONTROL_MESSAGE_BYTES;
-use weir_edits::backfill::Backfill;
-use weir_edits::ledger::History;
-use weir_job::Job;
-use weir_job::rescale::Rescale;
-use weir_planning::backfill::{plan, previous_version, was_interrupted};
+use weir_application::reconcile::{Outcome, Round};
+use weir_planning::backfill::{self, previous_version, was_interrupted};
 use weir_proto::v1;
 
 use super::effects::Setback;
@@ -20,8 +14,6 @@ use crate::application::Applications;
 use crate::storage::files::StorageError;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
-/// A deployment also has the restored positions, which are as large as those in the graph.
-const GRAPH_BYTES_MAX: usize = CONTROL_MESSAGE_BYTES / 4;
 
 pub fn replay_job(
     applications: &Applications,
@@ -59,8 +51,7 @@ pub(super) async fn begin_round(
     let Some(replay) = record.state().replay.as_ref().filter(|_| round.number > 1) else {
         return Ok(Outcome::Prepared {
             graph,
-            contents: v1::SinkContents::Unknown,
-            ledger: None,
+            ledgers: None,
         });
     };
     // A job that restarts or changes its leader meanwhile ignores the graph.
@@ -77,109 +68,29 @@ pub(super) async fn begin_round(
     ))
 }
 
-/// See `Effect::PrepareLedger`.
-pub(super) async fn next_ledger(
-    applications: &Applications,
-    name: &str,
-    round: &Round,
-) -> Result<Outcome, Setback> {
-    let record = prepare::read(applications, name)
-        .0
-        .ok_or_else(|| prepare::no_version(round.version))?;
-    let inputs = inputs(applications, &record, round).await?;
-    let ledger = inputs
-        .plan(applications, &record, round)?
-        .ledger(
-            round.version,
-            &inputs.manifest,
-            applications.env.clock.now_ms(),
-        )
-        .map_err(|error| Setback::Final(error.into()))?;
-    Ok(Outcome::Ledger(ledger))
-}
-
-/// What a round is planned from.
-struct Inputs {
-    previous: v1::JobGraph,
-    new: v1::JobGraph,
-    /// The newest checkpoint of the previous version.
-    manifest: v1::Manifest,
-    history: History,
-}
-
-impl Inputs {
-    fn plan(
-        &self,
-        applications: &Applications,
-        record: &v1::ApplicationRecord,
-        round: &Round,
-    ) -> Result<Backfill<'_>, Setback> {
-        let (context, plans) = (
-            context(applications, Some(record)),
-            (&self.previous, &self.new),
-        );
-        plan(context, record, plans, &self.history, round.options).map_err(Setback::Final)
-    }
-}
-
-async fn inputs(
-    applications: &Applications,
-    record: &v1::ApplicationRecord,
-    round: &Round,
-) -> Result<Inputs, Setback> {
-    let version = previous_version(record).map_err(Setback::Final)?;
-    let new = prepare::graph(
-        applications,
-        record,
-        round.version,
-        round.parallelism,
-        &record.state().profile,
-    )
-    .await?;
-    let mut previous = prepare::graph(
-        applications,
-        record,
-        version.number,
-        version.parallelism,
-        &record.state().profile,
-    )
-    .await?;
-    // Its key groups and sinks do not limit the replay, whose graph is validated as a whole.
-    if round.parallelism != version.parallelism {
-        Rescale::whole(round.parallelism).apply(&mut previous);
-    }
-    Ok(Inputs {
-        previous,
-        new,
-        manifest: newest_checkpoint(applications, record).await?,
-        history: weir_planning::ledger::history(context(applications, Some(record))).await?,
-    })
-}
-
 async fn graph(
     applications: &Applications,
     record: &v1::ApplicationRecord,
     round: &Round,
 ) -> Result<v1::JobGraph, Setback> {
-    let inputs = inputs(applications, record, round).await?;
-    let graph = inputs
-        .plan(applications, record, round)?
-        .graph(round.number, round.is_last, &inputs.manifest)
-        .map_err(|error| Setback::Final(error.into()))?;
-    let job = Job::try_from(graph).map_err(|reason| {
-        Setback::failed(format!("cannot replay both versions in one job: {reason}"))
-    })?;
-    let graph = job.into_graph();
-    if graph.encoded_len() > GRAPH_BYTES_MAX {
-        let limit_mib = GRAPH_BYTES_MAX >> 20;
-        return Err(Setback::failed(format!(
-            "the source positions, such as the names of the files read, exceed {limit_mib} MiB"
-        )));
-    }
+    let version = previous_version(record).map_err(Setback::Final)?;
+    let profile = &record.state().profile;
+    let plan =
+        |number, parallelism| prepare::graph(applications, record, number, parallelism, profile);
+    let plans = (
+        plan(version.number, version.parallelism).await?,
+        plan(round.version, round.parallelism).await?,
+    );
+    let manifest = newest_checkpoint(applications, record).await?;
+    let context = context(applications, Some(record));
+    let graph = backfill::graph(context, record, plans, &manifest, round).await?;
+    // It waits for the end of a rolling upgrade.
+    let storable = applications.term.view().check_storable(&graph);
+    storable.map_err(|error| Setback::Transient(error.to_string()))?;
     Ok(graph)
 }
 
-async fn newest_checkpoint(
+pub(super) async fn newest_checkpoint(
     applications: &Applications,
     record: &v1::ApplicationRecord,
 ) -> Result<v1::Manifest, Setback> {

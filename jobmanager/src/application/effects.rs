@@ -200,9 +200,6 @@ impl Site {
             Effect::BeginRound(round) => {
                 return backfill::begin_round(&self.applications, &self.name, round).await;
             }
-            Effect::PrepareLedger(round) => {
-                return backfill::next_ledger(&self.applications, &self.name, round).await;
-            }
             Effect::FindUncommitted { path } => {
                 return prepare::uncommitted_tables(&self.applications, path).await;
             }

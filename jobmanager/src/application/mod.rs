@@ -24,7 +24,6 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, RwLock, watch};
 use weir_application::reconcile::RecordExt as _;
 
-pub use prepare::origin_sha256;
 pub use refusal::RequestError;
 pub use requests::{isolate, new_directory_id, request, submit};
 

@@ -9,11 +9,12 @@ use weir_application::spec::SpecExt as _;
 use weir_common::job_memory::Need;
 use weir_common::problem::{ErrorCode, Problem};
 use weir_job::hosted;
-use weir_planning::Result;
 use weir_planning::context::{Candidate, Cluster, Context, Download, Inspector, RecordingPlanner};
 use weir_planning::files::StoredFiles;
+use weir_planning::{Error, Result};
 use weir_proto::v1;
 
+use super::effects::Setback;
 use crate::application::Applications;
 use crate::cluster::members::{Booking, Tenant};
 use crate::cluster::provisioning;
@@ -233,6 +234,8 @@ impl Inspector for Workspace<'_> {
         let mut graph = programs::plan(self.task_managers(), program)
             .await
             .map_err(planning_error)?;
+        let python = weir_job::artifacts::of_python(&mut graph);
+        shared.take_all(python).await.map_err(planning_error)?;
         let mut produced = Vec::new();
         if let Some(job) = &mut graph.hosted {
             produced.extend(hosted::artifacts_mut(job));
@@ -248,6 +251,19 @@ impl Inspector for Workspace<'_> {
         programs::compare(self.task_managers(), tests)
             .await
             .map_err(planning_error)
+    }
+
+    async fn newest_checkpoint(&self, record: &v1::ApplicationRecord) -> Result<v1::Manifest> {
+        let manifest = super::backfill::newest_checkpoint(self.applications, record).await;
+        manifest.map_err(|setback| match setback {
+            Setback::Final(problem) => Error::Failed(problem),
+            Setback::Transient(cause) => Error::Failed(Problem::new(ErrorCode::Unavailable, cause)),
+        })
+    }
+
+    async fn check_replay(&self, graph: v1::JobGraph) -> Result<Vec<String>> {
+        let checked = programs::check_replay(self.task_managers(), graph).await;
+        checked.map_err(Error::Failed)
     }
 
     async fn ask_java(

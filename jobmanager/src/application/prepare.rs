@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use weir_application::reconcile::{Outcome, RecordExt as _, layout};
-use weir_connectors_api::ConnectorRegistry;
 use weir_job::hosted;
 use weir_job::rescale::Rescale;
+use weir_planning::downgrade_ledger;
 use weir_planning::launch::{self, Launch, Restored};
 use weir_planning::resume::inherit_allowances;
 use weir_planning::storage::load_plan;
@@ -16,6 +16,7 @@ use super::effects::Setback;
 use super::planning::context;
 use crate::application::Applications;
 use crate::job::profile::Profile;
+use crate::raft::meta::version::MAX_CLUSTER_VERSION;
 use crate::storage::files::StorageError;
 
 type Records = (
@@ -55,13 +56,21 @@ pub(super) async fn job(
     )
     .await
     .map_err(Setback::retrying_outages)?;
-    let launch = check_state(applications, name, number, &mut graph, restore).await?;
+    let Launch {
+        mut pending,
+        mut own,
+    } = check_state(applications, name, number, &mut graph, restore).await?;
+    if applications.term.view().cluster_version() < MAX_CLUSTER_VERSION {
+        graph.ledger = None;
+        [&mut pending, &mut own]
+            .into_iter()
+            .for_each(downgrade_ledger);
+    }
     let storable = applications.term.view().check_storable(&graph);
     storable.map_err(|error| Setback::failed(error.to_string()))?;
     Ok(Outcome::Prepared {
         graph: Arc::new(graph),
-        contents: launch.contents,
-        ledger: Some(launch.ledger),
+        ledgers: Some(Box::new((pending, own))),
     })
 }
 
@@ -83,7 +92,7 @@ pub(super) fn no_version(number: u64) -> Setback {
     Setback::failed(format!("version {number} not found"))
 }
 
-/// A version's plan with this parallelism, and the application's directories and skipped records.
+/// A version's plan with this parallelism, and the application's directories.
 pub(super) async fn graph(
     applications: &Applications,
     record: &v1::ApplicationRecord,
@@ -104,7 +113,6 @@ pub(super) async fn graph(
                 ))
             })?;
     }
-    skip_records(applications, &record.state().skipped_records, &mut graph);
     profile.clone_into(&mut graph.profile);
     let directory = &layout::home(&record.state().directory, profile);
     let code = super::profile_code::provide(applications, record, version, &mut graph).await?;
@@ -125,41 +133,6 @@ pub(super) async fn graph(
         checkpoint.set_retention(v1::CheckpointRetention::OnCancellation);
     }
     Ok(graph)
-}
-
-/// See `SkippedRecord.origin_sha256`.
-pub fn origin_sha256(source: &v1::Source, connectors: ConnectorRegistry) -> String {
-    weir_job::artifacts::sha256(weir_edits::source_origin(source, connectors).as_bytes())
-}
-
-fn skip_records(
-    applications: &Applications,
-    records: &[v1::SkippedRecord],
-    graph: &mut v1::JobGraph,
-) {
-    for operator in graph
-        .vertices
-        .iter_mut()
-        .flat_map(|vertex| &mut vertex.chain)
-    {
-        let Some(v1::operator::Kind::Source(source)) = &mut operator.kind else {
-            continue;
-        };
-        let origin = origin_sha256(source, applications.env.connectors);
-        source.skipped_records = records
-            .iter()
-            .filter(|record| record.table == source.table && record.origin_sha256 == origin)
-            .filter_map(|record| record.position.clone())
-            // In this version, the table may have another format.
-            .filter(|position| {
-                applications
-                    .env
-                    .connectors
-                    .check_skipped_record(source, position)
-                    .is_ok()
-            })
-            .collect();
-    }
 }
 
 /// Adapts the graph to the state.

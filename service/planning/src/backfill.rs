@@ -1,17 +1,29 @@
-//! The checks of a deployment with a backfill.
+//! The checks of a deployment with a backfill, and the graphs of its replay.
 
 use std::cmp::Reverse;
+use std::time::Duration;
 
-use weir_application::reconcile::{self, RecordExt as _, Refusal};
+use prost::Message as _;
+use weir_application::reconcile::{self, RecordExt as _, Refusal, Round};
 use weir_common::ids::is_replay;
-use weir_common::problem::{Action, ErrorCode, Problem, Remedy};
-use weir_edits::backfill::{Backfill, Request};
+use weir_common::limits::CONTROL_MESSAGE_BYTES;
+use weir_common::problem::{ACCEPT_INEXACT, Action, ErrorCode, Problem, Remedy};
+use weir_edits::backfill::{Backfill, BackfillError, Request};
 use weir_edits::ledger::History;
+use weir_edits::skips;
+use weir_job::Job;
+use weir_job::rescale::Rescale;
 use weir_proto::v1;
 
-use crate::context::{Cluster, Context};
+use crate::context::{Candidate, Cluster, Context};
 use crate::error::{Error, Result};
-use crate::state::is_latest;
+use crate::ledger;
+use crate::state::{State, is_latest};
+
+/// A deployment also has the restored positions, which are as large as those in the graph.
+const GRAPH_BYTES_MAX: usize = CONTROL_MESSAGE_BYTES / 4;
+/// For a checkpoint, the start of a task manager and the first records.
+const INPUT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A backfill that can begin.
 pub(crate) struct Approved {
@@ -62,7 +74,7 @@ pub(crate) async fn approve(
     context: Context<'_>,
     record: &v1::ApplicationRecord,
     graph: &v1::JobGraph,
-    history: &History,
+    latest: &State,
     options: v1::Backfill,
     no_start: bool,
 ) -> Result<Approved> {
@@ -75,16 +87,114 @@ pub(crate) async fn approve(
     }
     let version = previous_version(record).map_err(Error::Rejected)?;
     let previous = context.load_plan(record, version).await?;
-    let backfill =
-        plan(context, record, (&previous, graph), history, options).map_err(|problem| {
-            Error::Rejected(problem.wrapped(|reason| format!("nothing was changed: {reason}")))
-        })?;
+    let past = (&latest.history, latest.manifest());
+    let backfill = plan(context, record, (&previous, graph), past, options).map_err(unchanged)?;
     Ok(Approved {
         options,
         plan: backfill.summary(),
         verdict: backfill.verdict(),
         warnings: backfill.warnings().collect(),
     })
+}
+
+fn unchanged(problem: Problem) -> Error {
+    Error::Rejected(problem.wrapped(|reason| format!("nothing was changed: {reason}")))
+}
+
+/// Plans the first round of an approved backfill, and lets its sources look for their input.
+pub(crate) async fn check_input(
+    candidate: Candidate<'_>,
+    record: &v1::ApplicationRecord,
+    new: &v1::JobGraph,
+    approved: &mut Approved,
+) -> Result<()> {
+    let (context, inspector) = (candidate.context, candidate.inspector);
+    let version = previous_version(record).map_err(Error::Rejected)?;
+    let plans = (context.load_plan(record, version).await?, new.clone());
+    let round = Round {
+        operation: 0,
+        version: 0,
+        parallelism: new
+            .vertices
+            .iter()
+            .map(|it| it.parallelism)
+            .max()
+            .unwrap_or(1),
+        options: approved.options,
+        number: 1,
+        is_last: false,
+    };
+    let checking = async {
+        let manifest = inspector.newest_checkpoint(record).await?;
+        let mut graph = graph(context, record, plans, &manifest, &round).await?;
+        if round.options.allow_inexact {
+            weir_edits::sample::add_record_times(&mut graph, context.connectors)?;
+        }
+        inspector.check_replay(graph).await
+    };
+    let reason = match tokio::time::timeout(INPUT_TIMEOUT, checking).await {
+        Ok(Ok(clauses)) => {
+            (approved.verdict.summary).extend(clauses.iter().map(|clause| format!("; {clause}")));
+            return Ok(());
+        }
+        Ok(Err(Error::Rejected(problem))) => return Err(unchanged(problem)),
+        Ok(Err(error)) => error.to_string(),
+        Err(_) => "it took too long".to_owned(),
+    };
+    if reason.contains(ACCEPT_INEXACT) {
+        let problem = Problem::new(ErrorCode::InexactBackfill, reason);
+        return Err(unchanged(
+            problem.marking(Action::AcceptInexact.worded(ACCEPT_INEXACT)),
+        ));
+    }
+    let warning = format!(
+        "the input of the backfill was not checked, so the replay may still refuse it: {reason}"
+    );
+    approved.warnings.push(warning);
+    Ok(())
+}
+
+/// The graph of a round that reads up to a checkpoint of the previous version.
+pub async fn graph(
+    context: Context<'_>,
+    record: &v1::ApplicationRecord,
+    (mut previous, mut new): (v1::JobGraph, v1::JobGraph),
+    manifest: &v1::Manifest,
+    round: &Round,
+) -> Result<v1::JobGraph> {
+    let (history, connectors) = (ledger::history(context).await?, context.connectors);
+    // Its key groups and sinks do not limit the replay, whose graph is validated as a whole.
+    if round.parallelism
+        != previous_version(record)
+            .map_err(Error::Rejected)?
+            .parallelism
+    {
+        Rescale::whole(round.parallelism).apply(&mut previous);
+    }
+    // The previous version must produce what the sinks have, whatever has been skipped since.
+    let skipped = (&history.ledger.skipped[..], &history.skipped[..]);
+    let lacking = skips::lacking(skipped, (&previous, Some(manifest)), connectors);
+    skips::apply(&lacking, &mut previous, connectors);
+    skips::apply(&history.skipped, &mut new, connectors);
+    let past = (&history, Some(manifest));
+    let backfill =
+        plan(context, record, (&previous, &new), past, round.options).map_err(Error::Rejected)?;
+    let refused = |error: BackfillError| Error::Rejected(error.into());
+    let ledger = v1::Ledger {
+        backfilled_ms: context.cluster.now_ms(),
+        ..backfill.ledger(round.version, manifest).map_err(refused)?
+    };
+    let graph = (backfill.graph(round.number, round.is_last, manifest, ledger)).map_err(refused)?;
+    let failure = |message| Error::Rejected(Problem::new(ErrorCode::OperationFailed, message));
+    let job = Job::try_from(graph)
+        .map_err(|reason| failure(format!("cannot replay both versions in one job: {reason}")))?;
+    if job.graph().encoded_len() > GRAPH_BYTES_MAX {
+        let limit_mib = GRAPH_BYTES_MAX >> 20;
+        return Err(failure(format!(
+            "the source positions, such as the names of the files read, exceed {limit_mib} MiB"
+        )));
+    }
+    Ok(job.into_graph())
 }
 
 /// A replay runs in the profile that has the state.
@@ -120,18 +230,20 @@ pub fn previous_version(
     let version = number
         .filter(|_| !is_replaced)
         .and_then(|number| record.version(number));
-    version.ok_or_else(|| {
-        let message = "a backfill needs the plan that has written the application's state; start the application first";
-        Problem::new(ErrorCode::WrongStatus, message)
-    })
+    version.ok_or_else(lacks_plan)
+}
+
+pub(crate) fn lacks_plan() -> Problem {
+    let message = "a backfill needs the plan that has written the application's state; start the application first";
+    Problem::new(ErrorCode::WrongStatus, message)
 }
 
 /// Checks a backfill from one plan of the application to another.
-pub fn plan<'a>(
+fn plan<'a>(
     context: Context<'_>,
     record: &v1::ApplicationRecord,
     (previous, new): (&'a v1::JobGraph, &'a v1::JobGraph),
-    history: &'a History,
+    (history, manifest): (&'a History, Option<&v1::Manifest>),
     options: v1::Backfill,
 ) -> std::result::Result<Backfill<'a>, Problem> {
     let state = record.state();
@@ -152,7 +264,7 @@ pub fn plan<'a>(
         new,
         history,
         options,
-        contents: state.sink_contents(),
+        was_drained: manifest.is_some_and(|manifest| manifest.drained),
         was_interrupted: !state.job_active && is_interrupted,
         connectors: context.connectors,
     })?)

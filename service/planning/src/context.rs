@@ -148,6 +148,12 @@ pub trait Inspector: Sync {
     /// Reads the samples of the comparison, and runs both of its graphs. The result has the fields that concern rows.
     async fn compare(&self, tests: v1::PlannedTests) -> Result<v1::ApplicationDiff>;
 
+    /// One that an active job takes now.
+    async fn newest_checkpoint(&self, record: &v1::ApplicationRecord) -> Result<v1::Manifest>;
+
+    /// Fails if a source of the replay lacks input. If it accepts that, returns clauses on the records that are left.
+    async fn check_replay(&self, graph: v1::JobGraph) -> Result<Vec<String>>;
+
     /// Asks a task manager's JVM. Jars that `files` lacks are among the uploads.
     async fn ask_java(
         &self,

@@ -13,6 +13,7 @@ use weir_proto::v1;
 use weir_proto::v1::deploy_application_response::Change;
 
 use crate::cdc;
+use crate::changes::{self, Mask};
 use crate::connections::Strictness;
 use crate::context::Candidate;
 use crate::error::{Error, Result};
@@ -126,6 +127,7 @@ impl<'a> Draft<'a> {
             .application_prefixes
             .clone()
             .or_else(|| Some(reused?.author_prefixes.clone()));
+        let script = source.script.as_deref().unwrap_or_default();
         Ok(Self {
             candidate,
             version: v1::ApplicationVersion {
@@ -133,6 +135,7 @@ impl<'a> Draft<'a> {
                 parallelism: spec.initial_parallelism().unwrap_or(1),
                 spec: Some(spec.clone()),
                 code_sha256: source.sha256(),
+                secret_properties: changes::secret_properties(script, spec, context.connectors),
                 annotations,
                 ..Default::default()
             },
@@ -347,13 +350,21 @@ impl<'a> Draft<'a> {
                 context,
                 record,
                 graph,
-                &state.history,
+                state,
                 options,
                 self.request.no_start,
             )
             .await
             {
-                Ok(approved) => {
+                Ok(mut approved) => {
+                    let is_external = |source: &v1::Source| {
+                        context.connectors.can_check_connection(&source.connector)
+                    };
+                    if !self.request.skip_connection_checks
+                        && graph.sources().any(|(_, source)| is_external(source))
+                    {
+                        backfill::check_input(self.candidate, record, graph, &mut approved).await?;
+                    }
                     self.response.warnings.extend(approved.warnings);
                     self.response.verdict = Some(approved.verdict);
                     self.response.backfill = Some(approved.plan);
@@ -461,6 +472,13 @@ impl<'a> Draft<'a> {
         let context = self.candidate.context;
         self.version.code = Some(source.code).filter(|code| code.file.is_some());
         self.artifacts.merge(source.artifacts);
+        if let Some(target) = context.target_version().filter(|_| self.request.dry_run) {
+            let mask = Mask {
+                connectors: context.connectors,
+                is_for_viewer: false,
+            };
+            self.response.changes = changes::between(target, &self.version, mask);
+        }
         let is_new = self.change != Change::None;
         let is_active = context
             .record

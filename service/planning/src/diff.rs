@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use similar::TextDiff;
 use weir_application::reconcile::RecordExt as _;
+use weir_edits::skips;
 use weir_job::artifacts::{of_python, sha256};
 use weir_proto::v1;
-use weir_sql::values_row_count;
+use weir_sql::{redact_script, values_row_count};
 
 use crate::context::Candidate;
 use crate::error::{Error, Result};
@@ -66,9 +67,11 @@ pub(crate) async fn compare(
         .as_ref()
         .zip(source.script.as_ref())
         .map(|(before, after)| {
+            let [before, after] =
+                [before, after].map(|script| redact_script(script, candidate.context.connectors));
             let lines = TextDiff::configure()
                 .timeout(CODE_TIMEOUT)
-                .diff_lines(before, after);
+                .diff_lines(&before, &after);
             let mut unified = lines.unified_diff();
             unified
                 .missing_newline_hint(false)
@@ -95,11 +98,8 @@ async fn rows(
         Err(reason) => return Ok(not_compared(reason)),
     };
     for source in samples.iter_mut().flat_map(|sample| &mut sample.source) {
-        let origin = sha256(weir_edits::source_origin(source, context.connectors).as_bytes());
-        let skipped = previous.record.state().skipped_records.iter();
-        let own =
-            skipped.filter(|record| record.table == source.table && record.origin_sha256 == origin);
-        source.skipped_records = own.filter_map(|record| record.position.clone()).collect();
+        let skipped = &previous.record.state().skipped_records;
+        source.skipped_records = skips::positions(skipped, (graphs.1, source), context.connectors);
     }
     // Both versions run with the rights of the new one, which may have another profile or author.
     let rights = v1::ApplicationVersion {

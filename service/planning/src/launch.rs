@@ -2,7 +2,8 @@
 
 use weir_application::reconcile::RecordExt as _;
 use weir_edits::backfill::contents_after_edit;
-use weir_edits::ledger::Start;
+use weir_edits::ledger::{Start, of_snapshot};
+use weir_edits::{Edit, skips};
 use weir_proto::v1;
 use weir_proto::v1::application_operation::Kind;
 
@@ -18,28 +19,37 @@ pub struct Restored<'a> {
     pub manifest: v1::Manifest,
 }
 
-/// What the application records about a job.
+/// The application's ledgers for a job.
 pub struct Launch {
-    /// The most that is known of the sinks once it has run.
-    pub contents: v1::SinkContents,
-    /// The application's ledger once the job has a checkpoint.
-    pub ledger: v1::Ledger,
+    /// Until the job has a checkpoint.
+    pub pending: v1::Ledger,
+    /// From then on.
+    pub own: v1::Ledger,
 }
 
-/// Adapts the graph of a version to its state. `restored` is `None` without state, and for a savepoint of Flink.
+/// Adapts the graph of a version to its state, and adds its skipped records and its ledger. `restored` is `None` without state, and for a savepoint of Flink.
 pub async fn prepare(
     context: Context<'_>,
     version: u64,
     graph: &mut v1::JobGraph,
     restored: Option<Restored<'_>>,
 ) -> Result<Launch> {
-    let history = ledger::history(context).await?;
-    let mut most = v1::SinkContents::Complete;
-    let mut state = None;
+    let mut history = ledger::history(context).await?;
+    let (mut state, mut edit, mut most) = (None, Edit::default(), v1::SinkContents::Complete);
     if let Some(Restored { point, manifest }) = restored {
+        // A recreated application goes on skipping.
+        if context
+            .record
+            .is_some_and(|record| record.state().job_id.is_empty())
+        {
+            (history.skipped).extend(of_snapshot(&manifest).unwrap_or_default().skipped);
+        }
+        if point.event_time_reset.is_some() {
+            most = v1::SinkContents::Partial;
+        }
         let own = State::of_manifest(manifest, point.path.clone(), context.connectors);
         let own = own.with_history(history.clone(), is_latest_point(context, point));
-        let edit = own
+        edit = own
             .restore_into(graph, point.allow_non_restored_state)
             .map_err(|incompatible| {
                 let operation = context.record.and_then(|record| record.active_operation());
@@ -51,21 +61,17 @@ pub async fn prepare(
                     None,
                 ))
             })?;
-        if edit
-            .verdict
-            .is_some_and(|verdict| verdict.kind() != v1::edit_verdict::Kind::Exact)
-        {
-            most = v1::SinkContents::Partial;
-        }
         state = Some(own);
     }
+    skips::apply(&history.skipped, graph, context.connectors);
     let start = Start {
         graph,
         state: state.as_ref().and_then(State::manifest),
         is_latest: state.as_ref().is_some_and(|state| state.is_latest),
     };
-    Ok(Launch {
-        contents: contents_after_edit(start.graph, start.state, context.connectors).min(most),
-        ledger: history.after_start(start, version)?,
-    })
+    let contents = contents_after_edit(start, &edit, context.connectors);
+    let (pending, own) =
+        history.after_start(start, version, &move |sink| contents(sink).min(most))?;
+    graph.ledger = Some(Box::new(own.clone()));
+    Ok(Launch { pending, own })
 }

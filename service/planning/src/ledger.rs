@@ -2,8 +2,9 @@
 
 use weir_application::reconcile::{RecordExt as _, choice_of_state, uncertain_checkpoint};
 use weir_common::problem::{Action, ErrorCode, Problem};
-use weir_edits::ledger::{History, Operation};
-use weir_proto::v1;
+use weir_edits::ledger::{History, Operation, of_snapshot};
+use weir_proto::v1::{self, SinkContents};
+use weir_snapshot::SnapshotError;
 
 use crate::context::Context;
 use crate::error::{Error, Result};
@@ -25,6 +26,7 @@ pub(crate) async fn load(context: Context<'_>, includes_job: bool) -> Result<His
     };
     let state = record.state();
     history.identities.clone_from(&state.identities);
+    history.skipped.clone_from(&state.skipped_records);
     let staged = state
         .next_ledger
         .as_ref()
@@ -34,7 +36,41 @@ pub(crate) async fn load(context: Context<'_>, includes_job: bool) -> Result<His
         None if state.job_id.is_empty() => {}
         None => upgrade::ledger(context, record, &mut history).await?,
     }
+    if history.ledger.serial == 0 {
+        upgrade::complete_ledger(&mut history.ledger, state);
+    }
+    if let Some(mut later) = of_replay(context, state).await?
+        && later.serial > history.ledger.serial
+    {
+        // Another backfill has failed since.
+        if later.backfilled_ms < history.ledger.backfilled_ms {
+            later.backfilled_ms = history.ledger.backfilled_ms;
+            (later.sinks.iter_mut()).for_each(|sink| sink.set_contents(SinkContents::Unknown));
+        }
+        later.uncommitted = history.ledger.uncommitted.take();
+        history.ledger = later;
+    }
     Ok(history)
+}
+
+/// The ledger of a replay is only in its checkpoint, until the next job starts.
+async fn of_replay(
+    context: Context<'_>,
+    state: &v1::ApplicationState,
+) -> Result<Option<v1::Ledger>> {
+    let job = context.cluster.job(&state.job_id);
+    let is_replay = !state.job_active && job.is_none_or(|job| job.last_round.is_some());
+    let Some(point) = (state.resume.as_ref()).filter(|point| is_replay && point.version != 0)
+    else {
+        return Ok(None);
+    };
+    match context.storage.manifest(&point.path).await {
+        Err(error @ (SnapshotError::Store { .. } | SnapshotError::Timeout { .. })) => {
+            Err(Error::failed(ErrorCode::Unavailable, error.to_string()))
+        }
+        // A corrupt checkpoint must not prevent a start from other state.
+        read => Ok(read.ok().as_ref().and_then(of_snapshot)),
+    }
 }
 
 /// Refuses a deletion that would lose output.

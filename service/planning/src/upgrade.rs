@@ -104,6 +104,30 @@ pub(crate) async fn ledger(
     Ok(())
 }
 
+/// Adds what the ledger of release 0.3.0 lacks. That release did not note which edits, skips and failed versions leave keys behind.
+pub(crate) fn complete_ledger(ledger: &mut v1::Ledger, state: &v1::ApplicationState) {
+    let is_complete = state.sink_contents() == v1::SinkContents::Complete
+        && state.bad_versions.is_empty()
+        && state.skipped_records.is_empty();
+    for sink in ledger.sinks.iter_mut().filter(|_| is_complete) {
+        (sink.contents).get_or_insert(v1::SinkContents::Complete.into());
+    }
+    ledger.skipped.clone_from(&state.skipped_records);
+}
+
+/// Removes what a job manager of release 0.3.0 would drop.
+pub fn downgrade_ledger(ledger: &mut v1::Ledger) {
+    (ledger.serial, ledger.skipped) = Default::default();
+    for source in &mut ledger.sources {
+        source.positions.take_if(|_| source.was_read_further);
+        source.was_read_further = false;
+    }
+    for sink in &mut ledger.sinks {
+        sink.may_lack_rows |= sink.contents() != v1::SinkContents::Complete;
+        (sink.contents, sink.query_digest, sink.is_detached) = Default::default();
+    }
+}
+
 /// Also for a version that was stored without `code`.
 pub fn code_kind(version: &v1::ApplicationVersion) -> Kind {
     match &version.code {

@@ -3,6 +3,7 @@
 mod connections;
 mod dead_letters;
 mod inference;
+mod replay;
 mod sampling;
 
 use std::collections::BTreeMap;
@@ -67,7 +68,7 @@ pub async fn plan(
             "this is cluster '{own}'"
         )));
     }
-    // These three run no user code, and a worker has no secrets.
+    // These four run no user code, and a worker has no secrets.
     if !request.tables.is_empty() {
         return Ok(v1::PlanProgramResponse {
             connections: connections::check(resources, request.tables).await,
@@ -83,6 +84,12 @@ pub async fn plan(
     if let Some(read) = request.dead_letters {
         return Ok(v1::PlanProgramResponse {
             dead_letters: Some(dead_letters::read(resources, read).await?),
+            ..Default::default()
+        });
+    }
+    if let Some(graph) = request.replay {
+        return Ok(v1::PlanProgramResponse {
+            retained: replay::check(resources, graph).await?,
             ..Default::default()
         });
     }

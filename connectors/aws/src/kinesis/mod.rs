@@ -199,6 +199,26 @@ impl SourceFactory for Factory {
         }
     }
 
+    fn has_passed(&self, positions: &[Bytes], record: &v1::RecordPosition) -> Option<bool> {
+        let number = record.offset.split(':').next().filter(|it| is_number(it))?;
+        let (slices, after) = (
+            state::slices(positions).ok()?,
+            frontier::Position::After(number.to_owned()),
+        );
+        let own = slices.iter().filter(|slice| slice.shard.id == record.split);
+        // The keys of a shard that has ended are in later ones.
+        let has_ended = || {
+            slices
+                .iter()
+                .any(|slice| frontier::is_older(&record.split, &slice.shard.id))
+        };
+        Some(
+            own.map(|slice| slice.position >= after)
+                .max()
+                .unwrap_or_else(has_ended),
+        )
+    }
+
     fn replayable(&self, _: &v1::Source) -> Replayable {
         Replayable::Exactly
     }

@@ -9,8 +9,9 @@ use std::collections::BTreeMap;
 
 use arrow::datatypes::{Field, Schema};
 use weir_common::ids::{PREVIOUS_VERSION_SUFFIX, REPLAY_NAME_SUFFIX};
-use weir_dataflow::schema::encode_schema;
+use weir_dataflow::schema::{decode_schema, encode_schema};
 use weir_proto::v1;
+use weir_proto::v1::expression_node::Kind as NodeKind;
 use weir_proto::v1::operator::Kind;
 use weir_proto::v1::sink_gate::Mode;
 
@@ -64,6 +65,10 @@ pub fn graph(
     {
         operator.uid = previous_uid(&operator.uid);
         operator.name.push_str(PREVIOUS_VERSION_SUFFIX);
+        // The verdict has said that keys may remain, so a row on which it fails is left out.
+        if !replay.is_exact {
+            operator.set_dead_letters(v1::DeadLetters::DroppedAndFailed);
+        }
     }
     for route in &others {
         builder.add_gate(route, (&previous, &new), replay.is_last);
@@ -200,6 +205,56 @@ impl Builder {
         id
     }
 
+    /// Puts NULL for the other columns of the projection before a sink. They may fail on rows that an earlier version has written.
+    fn compute_only(&mut self, key: &[u32], sink_vertex: u32) -> Option<()> {
+        let producer = if self.vertices[sink_vertex as usize].chain.len() > 1 {
+            self.vertices[sink_vertex as usize]
+                .chain
+                .iter_mut()
+                .nth_back(1)?
+        } else {
+            let edges = self.edges.iter().filter(|edge| !edge.dead_letters);
+            let id = edges
+                .clone()
+                .find(|edge| edge.target_vertex == sink_vertex)?
+                .source_vertex;
+            (edges.filter(|edge| edge.source_vertex == id).count() == 1).then_some(())?;
+            self.vertices[id as usize].chain.last_mut()?
+        };
+        let (projection, readers) = match producer.kind.as_mut()? {
+            Kind::Calc(calc) => (&mut calc.projection, [None, None]),
+            Kind::Source(source) => {
+                let watermark = source.watermark.as_ref().and_then(|it| it.expr.as_ref());
+                (&mut source.projection, [source.filter.as_ref(), watermark])
+            }
+            _ => return None,
+        };
+        let read = readers
+            .into_iter()
+            .flatten()
+            .flat_map(|expr| &expr.expression);
+        let read = Vec::from_iter(read.flat_map(|it| &it.nodes).filter_map(
+            |node| match &node.kind {
+                Some(NodeKind::Column(column)) => Some(column.index),
+                _ => None,
+            },
+        ));
+        let schema = decode_schema(&producer.output_schema).ok()?;
+        for ((index, column), field) in (0..).zip(projection).zip(schema.fields()) {
+            if field.is_nullable() && !key.contains(&index) && !read.contains(&index) {
+                let null = v1::ExpressionNode {
+                    operands: 0,
+                    kind: Some(NodeKind::Literal(Default::default())),
+                };
+                column.expr.get_or_insert_default().expression = Some(v1::Expression {
+                    nodes: vec![null],
+                    types: encode_schema(&Schema::new([field.clone()])),
+                });
+            }
+        }
+        Some(())
+    }
+
     /// `inputs` are the vertices that send letters, each after its input of the gate.
     fn add_letter_gate(
         &mut self,
@@ -255,12 +310,18 @@ impl Builder {
             own.chain(route.previous.iter().map(|feeder| (1, feeder, previous)))
         {
             let uid = format!("conform-{target_input}-{}", feeder.node.operator.uid);
+            let is_deletion =
+                target_input == 1 && route.mode == Mode::Upsert && !route.skips_unchanged;
+            let key = is_deletion.then_some(&feeder.node.spec.primary_key[..]);
+            if let Some(key) = key {
+                self.compute_only(key, ids[&feeder.node.vertex.id]);
+            }
             let source_vertex = self.replace_sink(
                 feeder,
                 ids,
                 [v1::Operator {
                     dead_letters: feeder.node.operator.dead_letters,
-                    ..operator(uid, "Conform", conform(feeder, writer))
+                    ..operator(uid, "Conform", conform(feeder, writer, key))
                 }],
             );
             self.add_edge(v1::Edge {
@@ -355,14 +416,16 @@ fn needs_one_writer(route: &Route<'_>) -> bool {
         || (may_fold_keys && !route.previous.is_empty())
 }
 
-/// Columns correspond by their names in the table.
-fn conform(from: &Writer<'_>, to: &Writer<'_>) -> Kind {
+/// Columns correspond by their names in the table. With a `key`, the others get placeholders.
+fn conform(from: &Writer<'_>, to: &Writer<'_>, key: Option<&[u32]>) -> Kind {
+    let is_needed = |index: u32| key.is_none_or(|key| key.contains(&index));
     let columns = to.schema.fields().iter().map(|wanted| {
         let fitting = from
             .schema
             .column_with_name(wanted.name())
-            .filter(|(_, field)| {
-                widens(field.data_type(), wanted.data_type())
+            .filter(|(index, field)| {
+                is_needed(*index as u32)
+                    && widens(field.data_type(), wanted.data_type())
                     && (wanted.is_nullable() || !field.is_nullable())
             });
         v1::conform::Column {
@@ -378,6 +441,7 @@ fn conform(from: &Writer<'_>, to: &Writer<'_>) -> Kind {
         constraints: changes_rows.then(|| v1::Sink {
             connector: String::new(),
             options: BTreeMap::new(),
+            not_null: Vec::from_iter(sink.not_null.iter().copied().filter(|it| is_needed(*it))),
             ..sink.clone()
         }),
         columns: columns.collect(),

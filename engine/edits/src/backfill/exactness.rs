@@ -1,6 +1,5 @@
 //! Which operators give the same results when they process their input a second time.
 
-use weir_common::settings::ALLOWANCES;
 use weir_connectors_api::ConnectorRegistry;
 use weir_connectors_api::replay::Replayable;
 use weir_dataflow::schema::decode_schema;
@@ -12,6 +11,8 @@ use weir_proto::v1::window_aggregate::Phase;
 use weir_proto::v1::{self, SinkContents};
 
 use crate::backfill::plan::{Node, Plan, Vertices};
+use crate::fit::Edit;
+use crate::ledger::Start;
 
 /// One clause for each reason why the operator's results depend on when it runs.
 pub fn obstacles(operator: &v1::Operator) -> Vec<String> {
@@ -235,47 +236,31 @@ pub fn follows_watermark(kind: &Kind) -> bool {
     }
 }
 
-/// The most that is known of an application's sinks once this graph has run. `restored` is the snapshot that it starts from.
-pub fn contents_after_edit(
-    graph: &v1::JobGraph,
-    restored: Option<&v1::Manifest>,
+/// The most that is known of each sink once this graph has run. `edit` is that of the state that it starts from.
+pub fn contents_after_edit<'a>(
+    start: Start<'a>,
+    edit: &'a Edit,
     connectors: ConnectorRegistry,
-) -> SinkContents {
-    let is_repeatable = |plan: &Plan<'_>| {
-        plan.operators()
-            .all(|node| obstacles(node.operator).is_empty())
-            && plan
-                .sources()
-                .all(|source| connectors.replayable(source.spec) == Replayable::Exactly)
-    };
-    let Some(plan) = Plan::new(graph, connectors).ok().filter(is_repeatable) else {
-        return SinkContents::Unknown;
-    };
-    let Some(manifest) = restored else {
-        return SinkContents::Complete;
-    };
-    let read = plan.sources().flat_map(|source| {
-        connectors
-            .location(&source.spec.connector, &source.spec.options)
-            .names
+) -> impl Fn(&v1::Sink) -> SinkContents + use<'a> {
+    let is_drained = start.state.is_some_and(|manifest| manifest.drained);
+    let is_repeatable = Plan::new(start.graph, connectors).is_ok_and(|plan| {
+        plan.operators().all(|node| {
+            obstacles(node.operator).is_empty() && !(is_drained && follows_watermark(node.spec))
+        }) && plan
+            .sources()
+            .all(|source| connectors.replayable(source.spec) == Replayable::Exactly)
     });
-    let read: Vec<String> = read.collect();
-    let mut read_before = manifest
-        .descriptions
-        .iter()
-        .flat_map(|description| &description.origins);
-    // An edit that needs a permission or changes a function or a format can leave keys that the new query would never produce.
-    let mut strict = graph.clone();
-    strict
-        .options
-        .retain(|key, _| ALLOWANCES.iter().all(|setting| setting.key != key));
-    match crate::fit::judge(&strict, manifest.clone(), false, connectors)
-        .ok()
-        .filter(|edit| !edit.changes_values)
-        .and_then(|edit| edit.verdict)
-    {
-        Some(verdict) if verdict.kind() == VerdictKind::Exact => SinkContents::Complete,
-        Some(_) if read_before.all(|origin| read.contains(origin)) => SinkContents::Partial,
-        _ => SinkContents::Unknown,
+    move |sink| {
+        if !is_repeatable || edit.changes_keys.contains(&sink.table) {
+            SinkContents::Unknown
+        } else if edit
+            .verdict
+            .iter()
+            .any(|it| it.kind() != VerdictKind::Exact)
+        {
+            SinkContents::Partial
+        } else {
+            SinkContents::Complete
+        }
     }
 }

@@ -44,6 +44,8 @@ pub struct Route<'a> {
     /// The INSERTs of the previous version into the same table.
     pub previous: Vec<Writer<'a>>,
     pub mode: Mode,
+    /// What the previous version has left in the table.
+    pub contents: SinkContents,
     pub skips_unchanged: bool,
 }
 
@@ -191,7 +193,11 @@ pub fn routes<'a>(
         } else {
             Mode::Discard
         };
+        let left = previous
+            .iter()
+            .map(|old| request.history.contents(old.node.spec));
         routes.push(Route {
+            contents: left.min().unwrap_or(SinkContents::Complete),
             writer: writer.clone(),
             siblings: Vec::new(),
             previous,
@@ -204,9 +210,12 @@ pub fn routes<'a>(
         route.judge(request, (previous, new), findings);
     }
     if routes.iter().any(|route| route.mode != Mode::Discard) {
+        let is_complete =
+            |route: &Route<'_>| !route.compares() || route.contents == SinkContents::Complete;
+        let is_complete = routes.iter().all(is_complete);
         let is_letters = |route: &&mut Route<'a>| new.takes_dead_letters(route.writer.node.vertex);
         for route in routes.iter_mut().filter(is_letters) {
-            route.add_letters(request, findings);
+            route.add_letters(is_complete, findings);
         }
     }
     Ok(routes)
@@ -226,6 +235,11 @@ impl Route<'_> {
     /// Whether the watermark decides which rows of the new version reach the gate.
     pub fn is_timed(&self) -> bool {
         self.writer.is_timed || self.siblings.iter().any(|sibling| sibling.is_timed)
+    }
+
+    /// The same for the previous version.
+    pub fn was_timed(&self) -> bool {
+        self.previous.iter().any(|old| old.is_timed)
     }
 
     /// Whether a replay that fails while it writes leaves the table as it was.
@@ -292,7 +306,7 @@ impl Route<'_> {
     }
 
     /// A row that the replay leaves out of a result must not vanish without a letter.
-    fn add_letters(&mut self, request: &Request<'_>, findings: &mut Findings) {
+    fn add_letters(&mut self, is_complete: bool, findings: &mut Findings) {
         if !self.appends_to_previous() {
             return;
         }
@@ -303,7 +317,7 @@ impl Route<'_> {
             ));
             return;
         }
-        if request.contents != SinkContents::Complete {
+        if !is_complete {
             findings.warnings.insert(format!(
                 "table '{table}' gets no dead letter for a row on which the previous query fails too, even if that query never ran on it"
             ));
@@ -369,7 +383,7 @@ impl Route<'_> {
             }
             return;
         }
-        let is_complete = request.contents == SinkContents::Complete;
+        let is_complete = self.contents == SinkContents::Complete;
         if self.mode == Mode::Changelog && !is_complete {
             findings.inexact.insert(format!(
                 "table '{table}' may have rows that the previous query does not produce over all input, and they cannot be retracted"
@@ -378,15 +392,15 @@ impl Route<'_> {
             findings.limitations.insert(format!(
                 "the retractions in table '{table}' may not match the rows that it has"
             ));
-        } else if request.contents == SinkContents::Unknown {
-            findings.limitations.insert(format!("table '{table}' keeps any keys that a replay of the previous version does not produce"));
+        } else if self.contents == SinkContents::Unknown {
+            findings.limitations.insert(format!("table '{table}' keeps any keys that a replay of the previous version does not produce, such as those of earlier versions (a new table avoids this)"));
         }
         if self.mode == Mode::Changelog && previous.operators_in(&upstream).any(sums_floats) {
             findings.inexact.insert(format!(
                 "a floating-point SUM or AVG can be rounded differently in a replay, so the rows of table '{table}' cannot be retracted reliably"
             ));
         }
-        if self.mode == Mode::Changelog && self.previous.iter().any(|old| old.is_timed) {
+        if self.mode == Mode::Changelog && self.was_timed() {
             findings.inexact.insert(format!("a replay can accept rows that were late, so the rows of table '{table}' cannot be retracted reliably"));
         }
         let is_ordered = !kinds().all(ignores_order);

@@ -18,6 +18,11 @@ pub enum Hazard {
         "{input} may be read again from its start position, although table '{table}' has received its rows"
     )]
     ReadAgain { table: String, input: String },
+    /// A source returns at the positions of an earlier snapshot.
+    #[error(
+        "table '{table}' receives the rows of {input} again that were read after a restored snapshot"
+    )]
+    ReadFurther { table: String, input: String },
     /// A source continues at its last positions, and a result lacks the rows before them.
     #[error(
         "table '{table}' receives only the rows of {input} that version {version} has not read"
@@ -49,6 +54,8 @@ pub enum Hazard {
     /// The job starts from other state than the application's latest.
     #[error("the sinks keep any rows that were written after the snapshot")]
     LaterRows,
+    #[error("the windows that a drain has emitted can be emitted again, with other rows")]
+    Drained,
     #[error("a backfill has changed the sinks")]
     Backfilled,
     #[error(
@@ -72,7 +79,9 @@ impl Hazard {
             | Self::EarlierRows { .. }
             | Self::Uncommitted { .. } => true,
             Self::ReadAgain { .. }
+            | Self::ReadFurther { .. }
             | Self::Skipped { .. }
+            | Self::Drained
             | Self::BeginsAtSwitch { .. }
             | Self::UnknownPast { .. }
             | Self::LaterRows => false,

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use prost::Message as _;
 use weir_connectors_api::{Accepts, ConnectorRegistry};
 use weir_dataflow::Result;
 use weir_dataflow::schema::decode_schema;
@@ -13,6 +12,7 @@ use weir_layout::describe::find;
 use weir_layout::hosted::is_hosted;
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
+use weir_proto::v1::window_aggregate::Phase;
 
 use crate::checkpoint::Checkpoint;
 use crate::describe::describe;
@@ -70,6 +70,8 @@ pub(super) struct Output {
     pub passes_restored_state: bool,
     /// A stateful operator on the way starts empty.
     pub passes_empty_state: bool,
+    /// A part of the input gives only keys that the whole input gives too.
+    pub keeps_keys: bool,
 }
 
 /// The native sources of a job.
@@ -135,27 +137,16 @@ impl<'a> Job<'a, '_> {
             uid: &operator.uid,
             spec,
             takes_state: restored.is_some(),
-            query_digest: self.query_digest(&reached),
+            query_digest: digest(
+                reached.iter().map(|index| self.flow.operator(*index)),
+                BTreeSet::new(),
+            ),
             inputs: all.iter().map(input).collect(),
             outputs: reached
                 .iter()
                 .flat_map(|sink| self.outputs(&reached, *sink))
                 .collect(),
         })
-    }
-
-    fn query_digest(&self, reached: &BTreeSet<usize>) -> String {
-        let described = reached
-            .iter()
-            .filter_map(|index| find(self.wanted, &self.flow.operator(*index).uid));
-        let definitions = BTreeSet::from_iter(
-            described
-                .flat_map(|new| &new.definition)
-                .map(|definition| definition.encode_to_vec()),
-        );
-        let mut digest = sha256(&Vec::from_iter(definitions).concat());
-        digest.truncate(DIGEST_CHARACTERS);
-        digest
     }
 
     fn has_continued_reader(&self, data: &v1::TableData) -> bool {
@@ -200,10 +191,25 @@ impl<'a> Job<'a, '_> {
             find(self.wanted, &self.flow.operator(*index).uid)
                 .is_some_and(|new| !new.tables.is_empty())
         };
-        let stateful = reached.iter().copied().filter(is_stateful);
-        let between =
-            stateful.filter(|before| self.flow.reached(*before).any(|after| after == index));
-        let restored = Vec::from_iter(between.map(|index| self.restored_uid(index).is_some()));
+        let leads_here = |before: &usize| self.flow.reached(*before).any(|after| after == index);
+        let between = (reached.iter().copied()).filter(is_stateful);
+        let between = Vec::from_iter(between.filter(leads_here));
+        let restored = Vec::from_iter(between.iter().map(|it| self.restored_uid(*it).is_some()));
+        // Only if the values of a group neither are part of the key nor pass a filter.
+        let keeps_keys = between.iter().all(|stateful| {
+            let after = self.flow.reached(*stateful).filter(|it| it != stateful);
+            let mut after = after.filter(leads_here).map(|it| self.flow.operator(it));
+            let keys = match &self.flow.operator(*stateful).kind {
+                Some(Kind::GroupAggregate(spec)) if spec.phase() == Phase::Local => return true,
+                Some(Kind::GroupAggregate(spec)) => spec.key_columns.len(),
+                _ => return false,
+            };
+            sink.primary_key.len() <= keys
+                && after.all(|operator| match &operator.kind {
+                    Some(Kind::Calc(calc)) => calc.filter.is_none(),
+                    kind => matches!(kind, Some(Kind::Sink(_))),
+                })
+        });
         let is_upsert = is_upsert(sink, self.connectors);
         let output = |data| Output {
             data,
@@ -211,10 +217,45 @@ impl<'a> Job<'a, '_> {
             is_upsert,
             passes_restored_state: restored.contains(&true),
             passes_empty_state: restored.contains(&false),
+            keeps_keys,
         };
         let all = Table::of_sink(sink, self.connectors).data(self.identities);
         all.into_iter().map(output).collect()
     }
+}
+
+/// Of what these operators compute from the inputs with these names. The options of tables are left out, because they have locations and secrets.
+pub(super) fn digest<'a>(
+    operators: impl Iterator<Item = &'a v1::Operator>,
+    inputs: BTreeSet<&str>,
+) -> String {
+    let encoded = operators.map(|operator| {
+        let mut kind = operator.kind.clone();
+        match &mut kind {
+            Some(
+                Kind::Source(source)
+                | Kind::LookupJoin(v1::LookupJoin {
+                    table: Some(source),
+                    ..
+                }),
+            ) => {
+                source.options.clear();
+                source.skipped_records.clear();
+                (source.jar, source.resumed_positions) = (None, None);
+            }
+            Some(Kind::Sink(sink)) => (sink.options, sink.jar) = Default::default(),
+            _ => {}
+        }
+        let mut bytes = Vec::new();
+        if let Some(kind) = kind {
+            kind.encode(&mut bytes);
+        }
+        bytes
+    });
+    let parts = BTreeSet::from_iter(encoded.chain(inputs.into_iter().map(Vec::from)));
+    let mut digest = sha256(&Vec::from_iter(parts).concat());
+    digest.truncate(DIGEST_CHARACTERS);
+    digest
 }
 
 fn is_upsert(sink: &v1::Sink, connectors: ConnectorRegistry) -> bool {

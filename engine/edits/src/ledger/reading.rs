@@ -140,7 +140,9 @@ fn needs<'a>(
                     theirs.position == Position::Restored && is_same_data(&theirs.data, &input.data)
                 })
         });
-        let sink = find_sink(ledger, &output.data);
+        // A job without a checkpoint has left no input in it.
+        let sink = find_sink(ledger, &output.data)
+            .filter(|sink| !sink.inputs.is_empty() || !sink.former_inputs.is_empty());
         let last = sink
             .and_then(|sink| feeder(ledger, sink, &input.data))
             .filter(|_| !is_branch);
@@ -191,6 +193,13 @@ fn choose(
             table: need.table.to_owned(),
             input: name.clone(),
             version,
+        }));
+        let ahead = needs.iter().filter(|need| need.has_received);
+        hazards.extend((ahead.filter(|_| entry.was_read_further)).map(|need| {
+            Hazard::ReadFurther {
+                table: need.table.to_owned(),
+                input: name.clone(),
+            }
         }));
         return positions;
     }

@@ -1,6 +1,7 @@
 //! What a backfill promises each sink, and what it refuses.
 
 use weir_edits::backfill::Backfill;
+use weir_edits::ledger;
 use weir_proto::v1::SinkContents;
 use weir_proto::v1::source_replay::Start;
 
@@ -16,7 +17,14 @@ fn outcome(insert: &str, (from, to): (&str, &str), contents: SinkContents) -> St
     assert!(script.contains(from), "{from}");
     let (old, new) = (plan(&script), plan(&script.replace(from, to)));
     let mut request = request(&old, &new);
-    request.contents = contents;
+    let mut history = request.history.clone();
+    let start = ledger::Start {
+        graph: &old,
+        state: None,
+        is_latest: false,
+    };
+    history.ledger = history.after_start(start, 1, &|_| contents).unwrap().1;
+    request.history = &history;
     match Backfill::plan(request) {
         Ok(backfill) => format!(
             "{}. {}",
@@ -135,9 +143,12 @@ fn a_topic_under_another_name_is_not_read_from_the_group_offsets() {
         plan(&script),
         plan(&script.replace("'topic' = 'a;b'", "'topic-pattern' = 'a|b'")),
     );
-    let graph = Backfill::plan(request(&old, &new))
-        .unwrap()
-        .graph(1, false, &checkpoint(&old));
+    let graph = Backfill::plan(request(&old, &new)).unwrap().graph(
+        1,
+        false,
+        &checkpoint(&old),
+        Default::default(),
+    );
     let sources = graph.unwrap().replay.unwrap().sources;
     assert_eq!(
         Vec::from_iter(sources.values().map(|source| source.start())),
@@ -148,10 +159,12 @@ fn a_topic_under_another_name_is_not_read_from_the_group_offsets() {
 #[test]
 fn appended_windows_need_the_previous_watermark() {
     let graph = plan(&format!("{TABLES}{WINDOWS};"));
-    let round =
-        Backfill::plan(request(&graph, &graph))
-            .unwrap()
-            .graph(1, false, &checkpoint(&graph));
+    let round = Backfill::plan(request(&graph, &graph)).unwrap().graph(
+        1,
+        false,
+        &checkpoint(&graph),
+        Default::default(),
+    );
     assert!(
         round
             .unwrap_err()

@@ -7,14 +7,15 @@ use std::time::Duration;
 use tonic::Status;
 use weir_application::reconcile::{Command, RecordExt as _, Refusal, VersionExt as _};
 use weir_connectors_api::location::topic_name;
+use weir_edits::skips::record_of;
 use weir_planning::storage::load_plan;
 use weir_proto::v1;
 use weir_proto::v1::repair::{Kind as Repair, ResetEventTime};
 
 use super::{Call, refused};
-use crate::application::origin_sha256;
 use crate::cluster::provisioning;
 use crate::job::programs::{Planner, check_connections};
+use crate::raft::meta::version::MAX_CLUSTER_VERSION;
 use crate::storage::files::StorageError;
 
 const TOPIC_ID_TIMEOUT: Duration = Duration::from_secs(20);
@@ -78,16 +79,18 @@ pub async fn skip_record(
         Some((_, source)) => topic_id(call, source, &position).await,
         None => None,
     };
-    let record = v1::SkippedRecord {
-        origin_sha256: chosen
-            .map(|(_, source)| origin_sha256(source, call.leader.env.connectors))
-            .unwrap_or_default(),
+    let mut record = v1::SkippedRecord {
         table,
         position: Some(v1::RecordPosition {
             topic_id: topic_id.unwrap_or_default(),
             ..position
         }),
+        ..(chosen.map(|(_, source)| record_of(source, call.leader.env.connectors)))
+            .unwrap_or_default()
     };
+    if call.leader.term.view().cluster_version() < MAX_CLUSTER_VERSION {
+        record.data.clear();
+    }
     let repair = if request.undo {
         Repair::UndoSkip(record)
     } else {

@@ -83,6 +83,17 @@ pub async fn check_connections(
     Ok(response.connections)
 }
 
+pub async fn check_replay(
+    planner: Planner<'_>,
+    graph: v1::JobGraph,
+) -> Result<Vec<String>, Problem> {
+    let request = v1::PlanProgramRequest {
+        replay: Some(graph),
+        ..Default::default()
+    };
+    Ok(send(planner, "check a replay", request).await?.retained)
+}
+
 pub async fn infer_table(
     planner: Planner<'_>,
     infer: v1::InferTableRequest,

@@ -92,6 +92,7 @@ fn required_version(command: &Command) -> u32 {
 /// The lowest cluster version at which job managers store the graph without dropping a field.
 fn required_by_graph(graph: &v1::JobGraph) -> u32 {
     match graph.format_version {
+        ..=PREVIOUS_JOB_GRAPH_VERSION if graph.ledger.is_some() => MAX_CLUSTER_VERSION,
         ..=PREVIOUS_JOB_GRAPH_VERSION => PREVIOUS_CLUSTER_VERSION,
         weir_proto::JOB_GRAPH_VERSION => MAX_CLUSTER_VERSION,
         _ => MAX_CLUSTER_VERSION + 1,
@@ -126,6 +127,14 @@ impl MetaState {
 
     /// Checks that the command may enter the log, and marks it with the cluster version.
     pub fn stamp(&self, entry: &mut v1::MetaCommand) -> Result<(), VersionTooLow> {
+        if let Some(Command::ChangeApplication(command)) = &mut entry.command
+            && self.cluster_version() < MAX_CLUSTER_VERSION
+        {
+            // Release 0.3.0 would drop these. They only describe a version, so the change goes ahead without them.
+            for version in command.change.iter_mut().flat_map(|it| &mut it.versions) {
+                (version.shared, version.secret_properties) = (None, Vec::new());
+            }
+        }
         if let Some(command) = &entry.command {
             self.require_version(required_version(command))?;
         }

@@ -64,20 +64,14 @@ impl<'a> Pass<'a> {
                 .last()
                 .is_some_and(|last| last.checkpoint_id >= round.first_checkpoint_id)
         {
-            return self.adopt_replay(&replay, job, round.is_exact);
+            return self.adopt_replay(&replay, job);
         }
-        // Before the last round, the staged ledger is that of the application's job.
-        let state = &mut self.draft.state;
-        let staged = state.next_ledger.take_if(|_| !state.job_active);
         let (id, version) = (replay.operation_id, replay.version);
         if !self.draft.has_error(id) {
             self.draft.add_error(id, &replay_failure(job));
         }
         if last_round.is_some_and(|round| !round.is_atomic) {
-            self.draft
-                .state
-                .set_sink_contents(v1::SinkContents::Unknown);
-            ledger::note_partial_backfill(&mut self.draft.state, staged.as_ref());
+            ledger::note_partial_backfill(&mut self.draft.state, self.world.now_ms);
             let warning = format!(
                 "sinks without transactions may have a part of the result of version {version}, and lack rows of the running version; repeat the backfill to repair them"
             );
@@ -85,7 +79,7 @@ impl<'a> Pass<'a> {
         }
     }
 
-    fn adopt_replay(&mut self, replay: &v1::ReplayProgress, job: &v1::JobRecord, is_exact: bool) {
+    fn adopt_replay(&mut self, replay: &v1::ReplayProgress, job: &v1::JobRecord) {
         debug_assert!(!self.draft.state.job_active);
         self.draft.adopt(&v1::OperationProgress {
             version: replay.version,
@@ -94,18 +88,15 @@ impl<'a> Pass<'a> {
         });
         self.draft.clear_error(replay.operation_id);
         let state = &mut self.draft.state;
+        // Release 0.3.0 has staged the ledger of a replay, whose checkpoint lacks it.
         ledger::advance(state);
+        state.set_sink_contents(v1::SinkContents::Unknown);
         state.job_id.clone_from(&job.job_id);
         state.resume = record::latest_of_job(job, replay.version);
         state.replaced = None;
         state.pending_restore = None;
         state.set_ending(Ending::Stopped);
         state.error.clear();
-        state.set_sink_contents(if is_exact {
-            v1::SinkContents::Complete
-        } else {
-            v1::SinkContents::Unknown
-        });
     }
 
     pub(super) fn enter_replay(&mut self, progress: &mut v1::OperationProgress) {
@@ -324,12 +315,7 @@ impl<'a> Pass<'a> {
         let Some(mut replay) = self.draft.state.replay.take() else {
             return self.after_replay(progress);
         };
-        let error = match self.stage_ledger(progress, &replay) {
-            Outcome::Done => self.run_round(progress, &mut replay),
-            Outcome::Failed(error) => Some(error),
-            _ => None,
-        };
-        if let Some(error) = error {
+        if let Some(error) = self.run_round(progress, &mut replay) {
             self.abandon(progress, &error);
         } else if self.is_write_stalled(&replay) {
             let error = self.timed_out(
@@ -338,29 +324,6 @@ impl<'a> Pass<'a> {
             self.abandon(progress, &failure(error));
         }
         self.draft.state.replay = Some(replay);
-    }
-
-    /// The log must have the next ledger before the sinks are written. `Done` once it has.
-    fn stage_ledger(
-        &mut self,
-        progress: &v1::OperationProgress,
-        replay: &v1::ReplayProgress,
-    ) -> Outcome {
-        let has_begun = self
-            .replay_job(replay)
-            .is_some_and(|job| job.last_round.is_some());
-        if has_begun || self.draft.state.next_ledger.is_some() {
-            return Outcome::Done;
-        }
-        let effect = Effect::PrepareLedger(round_of(progress, replay.round));
-        match self.want_in_time(effect, replay.round_started_ms) {
-            // Effects start only in a pass that writes nothing.
-            Outcome::Ledger(next) => {
-                self.draft.state.next_ledger = Some(next);
-                Outcome::Done
-            }
-            other => other,
-        }
     }
 
     /// Output is paused, so only the final checkpoint, which writes the result, may exceed the step timeout.
@@ -442,7 +405,7 @@ fn replay_failure(job: Option<&v1::JobRecord>) -> Problem {
         .map(|job| job.error.as_str())
         .filter(|error| !error.is_empty());
     let cause = cause.unwrap_or("its job was cancelled");
-    let message = if cause.contains(PREVIOUS_VERSION_SUFFIX) {
+    let message = if cause.contains(PREVIOUS_VERSION_SUFFIX) && !cause.contains(ACCEPT_INEXACT) {
         format!(
             "the replay failed in the previous version's query, which it runs to find the rows to delete; \
              if that query is at fault, deploy its correction without a backfill first, and then repeat the backfill\n  {cause}"

@@ -62,20 +62,12 @@ impl Pass<'_> {
             None,
         );
         let outcome = match (point, self.prepare(progress, restore)) {
-            (
-                Ok(point),
-                Outcome::Prepared {
-                    graph,
-                    contents,
-                    ledger,
-                },
-            ) => {
+            (Ok(point), Outcome::Prepared { graph, ledgers }) => {
                 let path = point.as_ref().map_or("", |point| &point.path);
                 match self.readable_copy(progress, &graph.profile, path) {
                     Ok(path) => {
-                        let contents = contents.min(self.contents_at(point.as_ref()));
-                        self.draft.state.set_sink_contents(contents);
-                        super::ledger::stage(&mut self.draft.state, ledger);
+                        let (pending, own) = *ledgers.unwrap_or_default();
+                        super::ledger::stage(&mut self.draft.state, pending, own);
                         return self.submit(progress, v1::JobGraph::clone(&graph), point, path);
                     }
                     // A copy takes long without being stuck, and a successor would find the application stopped.
@@ -95,19 +87,6 @@ impl Pass<'_> {
             self.fail_launch(progress, &error);
         } else if let Some(successor) = self.gives_way_to(progress) {
             self.supersede(progress, successor);
-        }
-    }
-
-    /// What is known of the sinks in relation to the state that a job starts from.
-    fn contents_at(&self, point: Option<&v1::RestorePoint>) -> v1::SinkContents {
-        match (point, &self.draft.state.resume) {
-            (None, None) if self.draft.state.job_id.is_empty() => v1::SinkContents::Complete,
-            // An earlier start without state may have left older output in the sinks.
-            (None, None) => self.draft.state.sink_contents(),
-            (Some(point), Some(latest)) if point.path == latest.path => {
-                self.draft.state.sink_contents()
-            }
-            _ => v1::SinkContents::Unknown,
         }
     }
 

@@ -1,6 +1,7 @@
 //! Keeps the ledger in step with the committed output. `weir-edits` computes its entries.
 //!
-//! A job's entries are staged when it is submitted. They count from its first checkpoint, because it commits nothing before.
+//! A job's own ledger is in its graph and its checkpoints. The record has a copy, because it must know what the sinks have received
+//! when the job starts from other state. That counts from the job's first checkpoint, because it commits nothing before.
 
 use weir_proto::v1;
 
@@ -8,31 +9,32 @@ use super::world::{GRACE_MS, Pass};
 use super::{Effect, Outcome};
 
 /// Must precede the change of `job_id`.
-pub(super) fn stage(state: &mut v1::ApplicationState, next: Option<v1::Ledger>) {
-    if next.is_some() && state.job_id.is_empty() {
-        state.ledger = Some(v1::Ledger::default());
+pub(super) fn stage(state: &mut v1::ApplicationState, pending: v1::Ledger, own: v1::Ledger) {
+    // A recreated application goes on skipping.
+    if state.job_id.is_empty() {
+        state.skipped_records.clone_from(&own.skipped);
     }
-    if let Some(ledger) = &mut state.ledger {
-        ledger.uncommitted = None;
+    // Such a ledger is stored in the form of release 0.3.0, during a rolling upgrade.
+    if own.serial == 0 && own.sinks.iter().any(|sink| sink.may_lack_rows) {
+        state.set_sink_contents(v1::SinkContents::Unknown);
     }
-    state.next_ledger = next;
+    state.ledger = Some(v1::Ledger {
+        uncommitted: None,
+        ..pending
+    });
+    state.next_ledger = Some(own);
 }
 
 pub(super) fn advance(state: &mut v1::ApplicationState) {
     state.ledger = state.next_ledger.take().or(state.ledger.take());
 }
 
-/// The next backfill then writes whole results.
-pub(super) fn doubt_sinks(state: &mut v1::ApplicationState) {
-    for sink in state.ledger.iter_mut().flat_map(|ledger| &mut ledger.sinks) {
-        sink.may_lack_rows = true;
-    }
-}
-
 /// A replay has failed, but sinks without transactions may have a part of its result.
-pub(super) fn note_partial_backfill(state: &mut v1::ApplicationState, next: Option<&v1::Ledger>) {
-    if let (Some(ledger), Some(next)) = (&mut state.ledger, next) {
-        ledger.backfilled_ms = next.backfilled_ms;
+pub(super) fn note_partial_backfill(state: &mut v1::ApplicationState, now_ms: i64) {
+    state.set_sink_contents(v1::SinkContents::Unknown);
+    if let Some(ledger) = &mut state.ledger {
+        ledger.backfilled_ms = now_ms;
+        (ledger.sinks.iter_mut()).for_each(|sink| sink.contents = None);
     }
 }
 

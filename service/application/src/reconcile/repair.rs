@@ -9,7 +9,6 @@ use weir_proto::v1::application_snapshot::Trigger;
 use weir_proto::v1::repair::Kind as Repair;
 
 use super::draft::shortened;
-use super::ledger;
 use super::world::Pass;
 
 const SKIPPED_RECORDS_MAX: usize = 100;
@@ -28,13 +27,14 @@ pub(super) fn describe(repair: &Repair) -> String {
     })
 }
 
-/// The origin does not count, because the table may have moved since the skip.
+/// The table may have moved since the skip, or have another name.
 pub(super) fn undoes(undo: &v1::SkippedRecord, skip: &v1::SkippedRecord) -> bool {
     let place = |record: &v1::SkippedRecord| {
         let position = record.position.clone().unwrap_or_default();
         (position.split, position.offset)
     };
-    undo.table == skip.table && place(undo) == place(skip)
+    let is_read = |data: &v1::TableData| undo.data.iter().any(|read| read.name == data.name);
+    (undo.table == skip.table || skip.data.iter().any(is_read)) && place(undo) == place(skip)
 }
 
 fn describe_record(record: &v1::SkippedRecord) -> String {
@@ -61,7 +61,6 @@ impl Pass<'_> {
         // The job may fail on the next bad record, which is no reason to take this repair back.
         progress.fallback = None;
         let state = &mut self.draft.state;
-        ledger::doubt_sinks(state);
         match repair {
             Repair::ResetEventTime(reset) => {
                 if let Some(point) = &mut state.resume {
@@ -77,8 +76,6 @@ impl Pass<'_> {
                 state
                     .skipped_records
                     .retain(|known| !undoes(&record, known));
-                // The source does not go back to the record.
-                state.set_sink_contents(state.sink_contents().min(v1::SinkContents::Partial));
             }
         }
     }

@@ -44,8 +44,6 @@ pub enum Effect {
     /// Plans a round of a replay up to the application's newest positions. The graph of the first round is the outcome. Later
     /// ones go to the replay job, whose record shows the result.
     BeginRound(Round),
-    /// Computes the ledger that holds once this last round has written its result.
-    PrepareLedger(Round),
     /// Reads which sinks have output in a checkpoint whose commit is not confirmed.
     FindUncommitted {
         path: String,
@@ -120,13 +118,9 @@ pub enum Outcome {
     Planned(PlannedVersion),
     Prepared {
         graph: Arc<v1::JobGraph>,
-        /// The most that is known of the sinks once the graph has run.
-        contents: v1::SinkContents,
-        /// The application's ledger once it has a checkpoint. `None` for a replay.
-        ledger: Option<v1::Ledger>,
+        /// The application's ledger until the job has a checkpoint, and from then on. `None` for a replay.
+        ledgers: Option<Box<(v1::Ledger, v1::Ledger)>>,
     },
-    /// Likewise for a replay.
-    Ledger(v1::Ledger),
     /// The SQL names of sinks.
     Uncommitted(Vec<String>),
     /// Repeating it will not help.
@@ -156,7 +150,7 @@ pub(super) fn slots_of(graph: &v1::JobGraph) -> u32 {
 }
 
 /// The result of [`Effect::Plan`].
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq)]
 pub struct PlannedVersion {
     pub plan_sha256: String,
     pub program_sha256: String,
@@ -164,6 +158,7 @@ pub struct PlannedVersion {
     pub python_sha256: Option<String>,
     /// Likewise for its Java bundle.
     pub java_sha256: Option<String>,
+    pub shared: Option<v1::SharedDefinitions>,
     pub flink_version: String,
     pub parallelism: u32,
     /// A version whose plan is the same apart from the parallelism, or 0.
@@ -178,6 +173,7 @@ impl PlannedVersion {
         version.program_sha256.clone_from(&self.program_sha256);
         version.flink_version.clone_from(&self.flink_version);
         version.parallelism = self.parallelism;
+        version.shared.clone_from(&self.shared);
         if let (Some(code), Some(hash)) = (&mut version.code, &self.python_sha256) {
             code.python_sha256.clone_from(hash);
         }

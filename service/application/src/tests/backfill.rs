@@ -2,9 +2,10 @@
 
 use crate::reconcile::{Command, RecordExt as _, Refusal, was_interrupted};
 use weir_common::ids::PREVIOUS_VERSION_SUFFIX;
+use weir_common::problem::ACCEPT_INEXACT;
 use weir_proto::v1::application_operation::Status;
 use weir_proto::v1::operation_progress::Step;
-use weir_proto::v1::{ApplicationStatus, JobRecord, JobState, SinkContents};
+use weir_proto::v1::{ApplicationStatus, JobRecord, JobState};
 
 use super::commands::{deploy, update};
 use super::failover::{at_each_step, succeeds_as};
@@ -65,17 +66,22 @@ fn a_failing_replay_leaves_the_job_running() {
 
 #[test]
 fn a_replay_that_fails_in_the_previous_version_names_the_remedy() {
-    for suffix in ["", PREVIOUS_VERSION_SUFFIX] {
+    let expired = format!("input has expired; {ACCEPT_INEXACT}");
+    for (suffix, cause, blames_query) in [
+        ("", "bad row", false),
+        (PREVIOUS_VERSION_SUFFIX, "bad row", true),
+        (PREVIOUS_VERSION_SUFFIX, &expired, false),
+    ] {
         let mut world = World::running(1);
         let id = begin(&mut world, Step::Replay);
         world.run_until(|world| world.jobs.len() == 2);
-        world.jobs[1].record.error = format!("Calc{suffix}: bad row");
+        world.jobs[1].record.error = format!("Calc{suffix}: {cause}");
         world.jobs[1].record.set_state(JobState::Failed);
         world.assert_consistent();
         let error = &world.record().operation(id).unwrap().error;
         let has_remedy = error.contains("deploy its correction without a backfill first");
         assert!(
-            error.contains("bad row") && has_remedy != suffix.is_empty(),
+            error.contains(cause) && has_remedy == blames_query,
             "{error}"
         );
     }
@@ -93,10 +99,8 @@ fn a_failure_while_writing_resumes_the_previous_version_and_says_what_the_sinks_
         operation.rolled_back && operation.error.contains("a part of the result"),
         "{operation:?}"
     );
-    assert_eq!(
-        (world.state().version, world.state().sink_contents()),
-        (1, SinkContents::Unknown)
-    );
+    assert_eq!(world.state().version, 1);
+    assert!(world.state().ledger.as_ref().unwrap().backfilled_ms > 0);
 }
 
 #[test]

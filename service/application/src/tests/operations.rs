@@ -317,3 +317,39 @@ fn a_deletion_can_keep_the_snapshots_and_survives_lost_storage() {
         .unwrap();
     world.run_until(|world| world.record.is_none());
 }
+
+#[test]
+fn the_latest_state_of_an_active_job_is_its_own_checkpoint() {
+    let point = v1::RestorePoint {
+        path: "older".to_owned(),
+        ..Default::default()
+    };
+    let mut record = v1::ApplicationRecord {
+        state: Some(v1::ApplicationState {
+            job_id: "job".to_owned(),
+            job_active: true,
+            resume: Some(point),
+            ..Default::default()
+        }),
+        ..Default::default()
+    };
+    let checkpoints = ["first", "second"].map(|path| v1::CheckpointInfo {
+        path: path.to_owned(),
+        ..Default::default()
+    });
+    let latest = |record: &v1::ApplicationRecord, job_id: &str, count: usize| {
+        let job = v1::JobRecord {
+            job_id: job_id.to_owned(),
+            checkpoints: checkpoints[..count].to_vec(),
+            ..Default::default()
+        };
+        let point = record.restore_point(&v1::Restore::default(), Some(&job));
+        assert_eq!(point, Ok(record.latest_restore_point(Some(&job))));
+        point.unwrap().unwrap().path
+    };
+    assert_eq!(latest(&record, "job", 2), "second");
+    assert_eq!(latest(&record, "job", 0), "older");
+    assert_eq!(latest(&record, "other", 2), "older");
+    record.state.as_mut().unwrap().job_active = false;
+    assert_eq!(latest(&record, "job", 2), "older");
+}

@@ -78,13 +78,6 @@ fn a_recovery_keeps_the_state_that_a_start_has_chosen() {
             let context = format!("{way} from {chosen:?} after {ticks} ticks");
             assert_eq!(world.record().operation(id).unwrap().error, "", "{context}");
             assert!(world.state().job_active, "{context}");
-            if chosen.kind() == Kind::None {
-                assert_ne!(
-                    world.state().sink_contents(),
-                    v1::SinkContents::Complete,
-                    "{context}"
-                );
-            }
             for job in &world.jobs {
                 assert_ne!(job.record.from_savepoint, replaced, "{context}");
             }

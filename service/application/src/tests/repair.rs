@@ -23,6 +23,7 @@ fn record(offset: u32) -> v1::SkippedRecord {
             offset: offset.to_string(),
             ..Default::default()
         }),
+        data: Vec::new(),
     }
 }
 

@@ -312,7 +312,6 @@ impl World {
             Effect::Plan { .. }
             | Effect::Prepare { .. }
             | Effect::BeginRound(_)
-            | Effect::PrepareLedger(_)
             | Effect::FindUncommitted { .. }
             | Effect::Copy { .. }
             | Effect::Remove { .. }
@@ -333,12 +332,6 @@ impl World {
                 ..
             } => return self.prepare(*version, *parallelism, profile, restore),
             Effect::BeginRound(round) => return self.begin_round(round),
-            Effect::PrepareLedger(_) => {
-                return Outcome::Ledger(v1::Ledger {
-                    backfilled_ms: self.now_ms,
-                    ..Default::default()
-                });
-            }
             Effect::FindUncommitted { .. } => return Outcome::Uncommitted(vec!["out".to_owned()]),
             Effect::Reserve { slots, .. } if *slots > self.slots => return pending,
             Effect::Reserve { .. } => {}
@@ -455,13 +448,15 @@ impl World {
             }),
             ..Default::default()
         });
+        let pending = record.state().ledger.clone().unwrap_or_default();
+        let own = v1::Ledger {
+            serial: pending.serial + 1,
+            uncommitted: None,
+            ..pending.clone()
+        };
         Outcome::Prepared {
             graph,
-            contents: v1::SinkContents::Complete,
-            ledger: Some(v1::Ledger {
-                uncommitted: None,
-                ..record.state().ledger.clone().unwrap_or_default()
-            }),
+            ledgers: Some(Box::new((pending, own))),
         }
     }
 
@@ -470,15 +465,13 @@ impl World {
             kind: v1::restore::Kind::None.into(),
             ..Default::default()
         };
-        let (mut graph, contents) = match self.prepare(
+        let mut graph = match self.prepare(
             round.version,
             round.parallelism,
             &self.state().profile,
             &empty,
         ) {
-            Outcome::Prepared {
-                graph, contents, ..
-            } => (Arc::unwrap_or_clone(graph), contents),
+            Outcome::Prepared { graph, .. } => Arc::unwrap_or_clone(graph),
             failed => return failed,
         };
         let current = self
@@ -501,8 +494,7 @@ impl World {
         if round.number == 1 {
             return Outcome::Prepared {
                 graph: Arc::new(graph),
-                contents,
-                ledger: None,
+                ledgers: None,
             };
         }
         if let Some(job) = self

@@ -164,8 +164,9 @@ async fn replay(
     let profile = version.spec.as_ref().map_or("", |spec| &spec.profile);
     backfill::check_profile(record, context.config.profiles.effective(profile))?;
     let graph = runnable_plan(context, record, version, &restore).await?;
-    let history = ledger::load(context, true).await?;
-    let approved = backfill::approve(context, record, &graph, &history, options, false).await?;
+    let latest = State::find(context, &restore).await?;
+    let latest = latest.ok_or_else(|| Error::Rejected(backfill::lacks_plan()))?;
+    let approved = backfill::approve(context, record, &graph, &latest, options, false).await?;
     Ok(Rollback {
         restore,
         backfill: Some(approved.options),

@@ -2,14 +2,16 @@
 
 use std::collections::BTreeSet;
 
+use prost::Message as _;
 use weir_application::reconcile::{Command, RecordExt as _};
-use weir_common::problem::Action;
-use weir_edits::ledger::Start;
+use weir_common::problem::{ACCEPT_INEXACT, Action, ErrorCode};
+use weir_connectors_api::replay::RECORD_TIME_COLUMN;
+use weir_edits::ledger::{Start, of_snapshot};
 use weir_proto::v1;
 use weir_proto::v1::edit_verdict::Kind as Verdict;
 use weir_proto::v1::restore::Kind;
 
-use super::model::{Change, Design, TOTALS, World, routes};
+use super::model::{Change, Design, Row, TOTALS, World, routes};
 use super::service::Service;
 use super::{COUNT, edited, refusal, request, restore};
 use crate::ledger::check_deletion;
@@ -265,11 +267,257 @@ async fn the_ledger_is_bounded_and_admits_what_it_has_forgotten() {
             state: None,
             is_latest: true,
         };
-        history.ledger = history.after_start(start, version).unwrap();
+        history.ledger = (history.after_start(start, version, &|_| v1::SinkContents::Complete))
+            .unwrap()
+            .1;
         assert_eq!(history.ledger.has_unknown_past, version > 101);
     }
     assert_eq!(
         (history.ledger.sources.len(), history.ledger.sinks.len()),
         (101, 101)
     );
+}
+
+const ONE: &[(&str, &[&str])] = &[("a", &[TOTALS])];
+const TWO: &[(&str, &[&str])] = &[("ab", &[TOTALS])];
+
+async fn backfill(world: &mut World, sources: &[(&str, &[&'static str])]) -> v1::EditVerdict {
+    change(world, to(sources), true, false).await
+}
+
+async fn assert_keeps_keys(world: &mut World, sources: &[(&str, &[&'static str])]) {
+    let verdict = backfill(world, sources).await;
+    assert_eq!(verdict.kind(), Verdict::FromNowOn);
+    assert!(verdict.summary.contains("table 'totals' keeps any keys"));
+}
+
+#[tokio::test]
+async fn a_backfill_is_exact_only_if_it_leaves_no_other_key() {
+    let mut world = running(TWO).await;
+    assert_eq!(backfill(&mut world, ONE).await.kind(), Verdict::Exact);
+    assert_eq!(world.tables.totals(), [('a', world.tables.length)].into());
+
+    let mut world = running(TWO).await;
+    change(&mut world, to(ONE), false, false).await;
+    assert_keeps_keys(&mut world, ONE).await;
+
+    // The sink misses the rows in between, which may have been deletions.
+    let both: &[(&str, &[&str])] = &[("a", &["log", TOTALS])];
+    let mut world = running(both).await;
+    change(&mut world, to(&[("a", &["log"])]), false, true).await;
+    change(&mut world, to(both), false, false).await;
+    assert_keeps_keys(&mut world, both).await;
+
+    // A new sink has only a part of its result, so a backfill completes it.
+    let mut world = running(&[("a", &["log"])]).await;
+    change(&mut world, to(both), false, false).await;
+    assert_eq!(backfill(&mut world, both).await.kind(), Verdict::Exact);
+    assert_exactly_once(&mut world).await;
+}
+
+#[tokio::test]
+async fn the_output_of_a_failed_version_counts_unless_the_same_query_continues_it() {
+    for is_repeated in [false, true] {
+        let mut world = running(ONE).await;
+        world.send(Command::Stop { force: false }).await;
+        world.fails_next_job = true;
+        world.request(&to(TWO), false, false).await.unwrap();
+        world.settle().await;
+        assert!(world.tables.totals().contains_key(&'b'));
+        if is_repeated {
+            world.catch_up().await.unwrap();
+            assert_eq!(backfill(&mut world, ONE).await.kind(), Verdict::Exact);
+            assert!(!world.tables.totals().contains_key(&'b'));
+        } else {
+            change(&mut world, to(ONE), false, false).await;
+            assert_keeps_keys(&mut world, ONE).await;
+        }
+    }
+
+    let mut world = running(ONE).await;
+    world.fails_next_job = true;
+    change(&mut world, to(TWO), false, false).await;
+    assert_eq!(world.record().state().version, 1);
+    assert_keeps_keys(&mut world, ONE).await;
+}
+
+#[tokio::test]
+async fn a_failed_version_leaves_no_trace_in_a_sink_with_transactions() {
+    let mut world = running(&[("a", &["log"])]).await;
+    world.fails_next_job = true;
+    change(&mut world, to(&[("ab", &["log"])]), false, false).await;
+    let verdict = change(&mut world, to(&[("ab", &["log"])]), false, false).await;
+    assert_eq!(verdict.kind(), Verdict::Exact);
+    assert_exactly_once(&mut world).await;
+}
+
+#[tokio::test]
+async fn a_restored_state_lacks_the_streams_that_were_added_after_it() {
+    let mut world = running(ONE).await;
+    let path = world.stop_with_savepoint().await;
+    for edit in [
+        to(TWO),
+        to(ONE),
+        Change::Restore(Design::new(ONE), path),
+        to(TWO),
+    ] {
+        change(&mut world, edit, false, false).await;
+    }
+    let length = world.tables.length;
+    assert_eq!(world.tables.totals(), [('a', length), ('b', length)].into());
+}
+
+#[tokio::test]
+async fn a_recreated_application_knows_what_its_snapshot_has_read_and_skipped() {
+    let (one, two) = (
+        Design::new(&[("a", &["log"])]),
+        Design::new(&[("ab", &["log"])]),
+    );
+    for (has_ledger, first) in [(true, &one), (true, &two), (false, &one)] {
+        let mut world = running(&[("ab", &["log"])]).await;
+        world
+            .skip(Row {
+                stream: 'a',
+                value: 1000,
+            })
+            .await;
+        change(&mut world, Change::Deploy(one.clone()), true, false).await;
+        let path = world.stop_with_savepoint().await;
+        let manifest = world.service.manifests.get_mut(&path).unwrap();
+        if !has_ledger {
+            let mut graph = v1::JobGraph::decode(&manifest.graph[..]).unwrap();
+            graph.ledger = None;
+            manifest.graph = graph.encode_to_vec();
+        }
+        assert_eq!(of_snapshot(manifest).is_some(), has_ledger);
+        world.delete();
+        change(
+            &mut world,
+            Change::Restore(first.clone(), path),
+            false,
+            false,
+        )
+        .await;
+        assert_eq!(world.skipped().len(), usize::from(has_ledger));
+        let answer = world
+            .request(&Change::Deploy(two.clone()), false, false)
+            .await;
+        world.settle().await;
+        let summary = answer.unwrap().verdict.unwrap_or_default().summary;
+        if has_ledger {
+            assert_eq!(summary, "");
+            assert_exactly_once(&mut world).await;
+        } else {
+            assert!(summary.contains("no longer recorded"), "{summary}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn an_edit_after_a_drain_is_not_exact() {
+    let mut world = running(ONE).await;
+    world.send(Command::Drain).await;
+    let refused = world.request(&to(TWO), false, false).await.unwrap_err();
+    assert!(refused.offers(Action::AllowRepeatedOutput), "{refused}");
+    world.is_drained = true;
+    let verdict = change(&mut world, to(TWO), false, false).await;
+    assert_eq!(verdict.kind(), Verdict::FromNowOn);
+    assert!(verdict.summary.contains("a drain has emitted"));
+}
+
+#[tokio::test]
+async fn a_skip_outlives_other_names_and_a_backfill_removes_a_record_that_was_read() {
+    let record = |value| Row { stream: 'a', value };
+    let mut world = running(ONE).await;
+    world.skip(record(0)).await;
+    // The table gets another name and another stream.
+    let renamed: &[(&str, &[&str])] = &[("", &[]), ("ab", &[TOTALS])];
+    assert_eq!(backfill(&mut world, renamed).await.kind(), Verdict::Exact);
+    let length = world.tables.length;
+    assert_eq!(
+        world.tables.totals(),
+        [('a', length - 1), ('b', length)].into()
+    );
+
+    // The previous version is replayed without exactly the records that it never read.
+    let mut world = running(ONE).await;
+    let unread = record(world.tables.length + 20);
+    world.skip(record(0)).await;
+    world.skip(unread).await;
+    world.tables.length += 30;
+    world.catch_up().await.unwrap();
+    let skipped = world.record().state().skipped_records[1].clone();
+    world
+        .send(Command::Repair(v1::repair::Kind::UndoSkip(skipped)))
+        .await;
+    backfill(&mut world, ONE).await;
+    let replay = world.last_replay();
+    let offsets = replay.sources().map(|(_, source)| {
+        Vec::from_iter(source.skipped_records.iter().map(|it| it.offset.clone()))
+    });
+    assert_eq!(
+        Vec::from_iter(offsets),
+        [["0".to_owned()], [unread.value.to_string()]]
+    );
+    assert_eq!(
+        world.tables.totals(),
+        [('a', world.tables.length - 1)].into()
+    );
+}
+
+#[tokio::test]
+async fn a_ledger_of_the_previous_release_is_trusted_only_without_signs_of_other_keys() {
+    use v1::SinkContents::{Complete, Partial};
+    for (contents, bad_versions, kind) in [
+        (Complete, vec![], Verdict::Exact),
+        (Complete, vec![7], Verdict::FromNowOn),
+        (Partial, vec![], Verdict::FromNowOn),
+    ] {
+        let mut world = running(ONE).await;
+        world.settle().await;
+        let state = world.service.state_mut();
+        crate::downgrade_ledger(state.ledger.as_mut().unwrap());
+        state.set_sink_contents(contents);
+        state.bad_versions = bad_versions;
+        let answer = world.request(&to(ONE), true, false).await.unwrap();
+        assert_eq!(answer.verdict.unwrap().kind(), kind);
+    }
+}
+
+#[tokio::test]
+async fn the_dry_run_of_a_backfill_looks_for_its_input() {
+    let mut service = Service::running(COUNT).await;
+    let dry_run = |allow_inexact| {
+        edited(request(COUNT), |request| {
+            request.dry_run = true;
+            request.backfill = Some(v1::Backfill {
+                allow_inexact,
+                ..Default::default()
+            });
+        })
+    };
+    service.replay_error = Some(format!("offsets 0 to 9 have expired; {ACCEPT_INEXACT}"));
+    let refused = refusal(service.check(dry_run(false)).await);
+    assert_eq!(refused.code, ErrorCode::InexactBackfill);
+    assert!(refused.offers(Action::AcceptInexact));
+
+    let response = service.check(dry_run(true)).await.unwrap().response;
+    let summary = response.verdict.unwrap().summary;
+    assert!(
+        summary.ends_with("; table 't' has records since noon"),
+        "{summary}"
+    );
+    let replay = service.replays.lock().pop().unwrap();
+    let schema =
+        weir_dataflow::schema::decode_schema(&replay.sources().next().unwrap().1.read_schema);
+    schema.unwrap().index_of(RECORD_TIME_COLUMN).unwrap();
+
+    service.replay_error = Some("no broker answers".to_owned());
+    let warnings = service
+        .check(dry_run(false))
+        .await
+        .unwrap()
+        .response
+        .warnings;
+    assert!(warnings.iter().any(|it| it.contains("no broker answers")));
 }

@@ -1,4 +1,5 @@
-//! Random sequences of edits, rollbacks, backfills, skips, failed commits and recoveries, against a model of the sinks.
+//! Random sequences of edits, rollbacks, backfills, skips, drains, restores, recreations, failed versions, failed commits and
+//! recoveries, against a model of the sinks.
 //!
 //! Planning, the reconciler and the matching of state are the real ones. Jobs and their tables are simulated.
 
@@ -19,15 +20,15 @@ use crate::ledger::check_deletion;
 pub use design::Design;
 use design::STREAMS;
 pub use design::TOTALS;
-pub use job::routes;
-use job::{Route, Row};
+use job::Route;
+pub use job::{Row, routes};
 pub use world::{Change, World};
 
 const SEEDS: u64 = 12;
-const STEPS: usize = 14;
+const STEPS: usize = 18;
 
 /// What the user has been told, or has accepted.
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Promises {
     /// A flag has accepted missing or repeated rows.
     is_void: bool,
@@ -41,12 +42,14 @@ struct Sequence {
     world: World,
     designs: Vec<Design>,
     promises: Promises,
+    /// Each with its path, and what held for it.
+    savepoints: Vec<(Design, String, Promises)>,
 }
 
 impl Sequence {
     async fn step(&mut self) {
         let world = &mut self.world;
-        match world.random.random_range(0..20) {
+        match world.random.random_range(0..27) {
             0..8 => {
                 let design = self.next_design();
                 let backfill = self.world.random.random_ratio(1, 4);
@@ -73,9 +76,92 @@ impl Sequence {
                 world.recover(may_run);
                 world.settle().await;
             }
+            18..26 => {
+                // These have their own ways to lose output.
+                world.has_faults = false;
+                self.interrupt().await;
+                self.world.has_faults = true;
+            }
             _ => self.verify().await,
         }
         self.check_no_repetition();
+    }
+
+    /// Leaves a running application with other state, or with output that its state does not have.
+    async fn interrupt(&mut self) {
+        let Some(graph) = self.world.catch_up().await else {
+            return;
+        };
+        match self.world.random.random_range(0..6) {
+            0 => self.drain().await,
+            1 | 2 => {
+                let design = self.next_design();
+                self.world.fails_next_job = true;
+                self.change(Change::Deploy(design), false).await;
+                self.world.fails_next_job = false;
+            }
+            3 if !self.savepoints.is_empty() => self.restore().await,
+            choice => {
+                let mut designs = self.designs.iter().rev();
+                let Some(design) = designs.find(|it| it.is_planned_as(&graph)).cloned() else {
+                    return;
+                };
+                let path = self.world.stop_with_savepoint().await;
+                if choice == 5 {
+                    // It would know nothing of what was read after an earlier savepoint.
+                    self.savepoints.clear();
+                    self.world.delete();
+                    let creation = Change::Restore(design, path);
+                    self.world.request(&creation, false, false).await.unwrap();
+                    self.world.settle().await;
+                } else {
+                    self.savepoints.push((design, path, self.promises.clone()));
+                }
+                self.verify().await;
+            }
+        }
+    }
+
+    async fn drain(&mut self) {
+        self.world.send(Command::Drain).await;
+        let change = Change::Deploy(self.next_design());
+        let refused = self.world.request(&change, false, false).await;
+        assert!(refused.is_err(), "{}", self.world.story());
+        self.world.is_drained = true;
+        let verdict = self.change(change, false).await;
+        let says_so = verdict.is_none_or(|verdict| verdict.summary.contains("drain"));
+        assert!(says_so, "{}", self.world.story());
+        self.verify().await;
+        self.world.is_drained = false;
+    }
+
+    async fn restore(&mut self) {
+        let index = self.world.random.random_range(0..self.savepoints.len());
+        let (design, path, earlier) = self.savepoints[index].clone();
+        let change = Change::Restore(design, path);
+        self.world.request(&change, false, false).await.unwrap();
+        self.world.tables.repeatable_below = u64::MAX;
+        self.world.settle().await;
+        self.world.tables.repeatable_below = self.world.tables.length;
+        self.promises.partial.extend(earlier.partial);
+        for (sink, rows) in earlier.optional {
+            self.promises.optional.entry(sink).or_default().extend(rows);
+        }
+    }
+
+    /// Whatever the user has accepted before, an exact backfill leaves the keys of the query and no others.
+    async fn check_keys(&mut self) {
+        let Some(graph) = self.world.catch_up().await else {
+            return;
+        };
+        let own = routes(&graph).into_iter().filter(|it| it.sink == TOTALS);
+        let expected = Vec::from_iter(own.map(|route| route.stream));
+        let found = Vec::from_iter(self.world.tables.totals().into_keys());
+        assert!(
+            expected.is_empty() || found == expected,
+            "{found:?} instead of {expected:?}{}",
+            self.world.story()
+        );
     }
 
     fn next_design(&mut self) -> Design {
@@ -86,14 +172,14 @@ impl Sequence {
         self.designs.last().unwrap().edited(random)
     }
 
-    async fn change(&mut self, change: Change, backfill: bool) {
+    async fn change(&mut self, change: Change, backfill: bool) -> Option<v1::EditVerdict> {
         let before = self.world.established_routes().await;
         let mut answer = self.world.request(&change, backfill, false).await;
         if answer.is_err() && self.world.random.random_ratio(1, 8) {
             answer = self.world.request(&change, backfill, true).await;
             self.promises.is_void |= answer.is_ok();
         }
-        let Ok(answer) = answer else { return };
+        let answer = answer.ok()?;
         if let Change::Deploy(design) = change {
             self.designs.push(design);
         }
@@ -124,7 +210,9 @@ impl Sequence {
                 .entry(TOTALS)
                 .or_default()
                 .retain(|row| skipped.contains(row) || !is_rebuilt(row));
+            self.check_keys().await;
         }
+        answer.verdict
     }
 
     async fn skip(&mut self) {
@@ -133,23 +221,15 @@ impl Sequence {
             world.send(Command::Repair(Repair::UndoSkip(record))).await;
             return;
         }
-        let stream = STREAMS[world.random.random_range(0..STREAMS.len())];
+        // The sources have passed it, or not yet.
         let row = Row {
-            stream,
-            value: world.tables.length + 8,
+            stream: STREAMS[world.random.random_range(0..STREAMS.len())],
+            value: [world.tables.length + 8, 0][world.random.random_range(0..2)],
         };
         for sink in design::SINKS {
             self.promises.optional.entry(sink).or_default().insert(row);
         }
-        let record = v1::SkippedRecord {
-            position: Some(v1::RecordPosition {
-                split: stream.to_string(),
-                offset: row.value.to_string(),
-                ..Default::default()
-            }),
-            ..Default::default()
-        };
-        world.send(Command::Repair(Repair::Skip(record))).await;
+        world.skip(row).await;
     }
 
     async fn check_deletion(&self) {
@@ -212,6 +292,7 @@ async fn no_row_is_missing_or_repeated_unless_the_user_has_accepted_that() {
             world,
             designs: vec![design],
             promises: Promises::default(),
+            savepoints: Vec::new(),
         };
         for _ in 0..STEPS {
             sequence.step().await;

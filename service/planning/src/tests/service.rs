@@ -43,9 +43,13 @@ pub struct Service {
     pub objects: BTreeMap<String, Bytes>,
     pub manifests: BTreeMap<String, v1::Manifest>,
     pub max_slots: Option<u32>,
+    pub catalog: Vec<v1::CatalogEntry>,
     /// Of every connection check.
     pub connection_error: String,
     pub is_connection_error_fatal: bool,
+    /// Of the check of a replay that does not accept missing input.
+    pub replay_error: Option<String>,
+    pub replays: Mutex<Vec<v1::JobGraph>>,
     pub comparisons: Mutex<Vec<v1::PlannedComparison>>,
     pub calls_of_main: Mutex<Vec<v1::Program>>,
 }
@@ -378,7 +382,24 @@ impl Inspector for Service {
         _java: v1::JavaBundle,
         _files: StoredFiles,
     ) -> Box<dyn RecordingPlanner + '_> {
-        Box::new(WithoutJava)
+        Box::new(WithoutJava(self.catalog.clone()))
+    }
+
+    async fn newest_checkpoint(&self, record: &v1::ApplicationRecord) -> Result<v1::Manifest> {
+        let graph = load_plan(self, record, record.current_version().unwrap()).await?;
+        let state = State::of_job(&graph, record.state().version, CONNECTORS)?;
+        Ok(state.manifest().unwrap().clone())
+    }
+
+    async fn check_replay(&self, graph: v1::JobGraph) -> Result<Vec<String>> {
+        let mut sources = graph.replay.as_ref().unwrap().sources.values();
+        let accepts = sources.all(|source| source.accepts_missing_input);
+        self.replays.lock().push(graph);
+        match &self.replay_error {
+            Some(_) if accepts => Ok(vec!["table 't' has records since noon".to_owned()]),
+            Some(error) => Err(Error::failed(ErrorCode::FailedPrecondition, error)),
+            None => Ok(Vec::new()),
+        }
     }
 
     async fn inspect_python(&self, _sources: v1::PythonSources) -> Result<v1::PythonBundle> {
@@ -436,12 +457,20 @@ impl Inspector for Service {
 }
 
 /// Scripts with jars are hosted.
-pub struct WithoutJava;
+pub struct WithoutJava(pub Vec<v1::CatalogEntry>);
 
 #[async_trait]
 impl SqlPlanner for WithoutJava {
     async fn run(&self, _profile: &str, task: PlannerTask) -> Result<()> {
-        task(Environment::default()).map_err(|error| Error::Failed(error.into()))
+        let catalog = weir_sql::SharedCatalog::new(v1::GetCatalogResponse {
+            entries: self.0.clone(),
+            ..Default::default()
+        });
+        let environment = Environment {
+            catalog,
+            ..Environment::default()
+        };
+        task(environment).map_err(|error| Error::Failed(error.into()))
     }
 
     async fn provide_jars(&self, _environment: &mut v1::JavaEnvironment) -> Result<()> {

@@ -11,7 +11,7 @@ use weir_dataflow::row_problems::RowProblems;
 use weir_dataflow::{Result, SourceEvent, SourceReader};
 use weir_proto::v1;
 
-use super::sampling::{Reading, with_reader};
+use super::sampling::{Reading, from_oldest, with_reader};
 use crate::runtime::resources::Resources;
 use summary::Summary;
 
@@ -27,8 +27,7 @@ pub async fn read(
     let problems = RowProblems::default().with_dead_letters(v1::DeadLetters::DroppedAndFailed);
     let reading = Reading {
         source,
-        is_replayed: request.is_replayed,
-        limit: None,
+        replay: request.is_replayed.then(|| from_oldest(None)),
         job_options: request.job_options,
         problems: problems.clone(),
     };

@@ -107,11 +107,19 @@ impl Read {
 /// A read of a table outside a job.
 pub struct Reading {
     pub source: v1::Source,
-    /// From the oldest record to the present end, or to the positions in `limit`.
-    pub is_replayed: bool,
-    pub limit: Option<Vec<Bytes>>,
+    pub replay: Option<v1::SourceReplay>,
     pub job_options: BTreeMap<String, String>,
     pub problems: RowProblems,
+}
+
+/// From the oldest record to the present end, or to the positions in `limit`.
+pub fn from_oldest(limit: Option<Vec<Bytes>>) -> v1::SourceReplay {
+    v1::SourceReplay {
+        start: Start::Oldest.into(),
+        accepts_missing_input: true,
+        limit: limit.map(|items| v1::SourcePositions { items }),
+        ..Default::default()
+    }
 }
 
 /// Runs `poll` on a thread of its own. The reader unparks that thread when it has more.
@@ -122,8 +130,7 @@ pub async fn with_reader<T: Send + 'static>(
 ) -> Result<T> {
     let Reading {
         source,
-        is_replayed,
-        limit,
+        replay,
         job_options,
         problems,
     } = reading;
@@ -132,12 +139,7 @@ pub async fn with_reader<T: Send + 'static>(
         info: operator(&source, problems),
         schema: decode_schema(&source.read_schema)?,
         restored: Vec::new(),
-        replay: is_replayed.then(|| v1::SourceReplay {
-            start: Start::Oldest.into(),
-            accepts_missing_input: true,
-            limit: limit.map(|items| v1::SourcePositions { items }),
-            ..Default::default()
-        }),
+        replay,
         sinks: Vec::new(),
         deletion_columns: Vec::new(),
         wait: Duration::ZERO,
@@ -189,8 +191,7 @@ async fn read(
     let table = source.table.clone();
     let reading = Reading {
         source,
-        is_replayed: sample.is_replayed,
-        limit,
+        replay: sample.is_replayed.then(|| from_oldest(limit)),
         job_options: graph.options.clone(),
         problems: problems.clone(),
     };

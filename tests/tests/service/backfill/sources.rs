@@ -189,8 +189,16 @@ fn compacted_or_expired_kafka_input_has_to_be_accepted() {
     sums.wait_for(2, 0..30);
     sums.deploy(&source, 3, BACKFILL).refuses(&["is compacted"]);
     sums.delete_before(10);
-    sums.deploy(&source, 3, BACKFILL)
-        .refuses(&["offsets 0 to 9", "--backfill-from oldest"]);
+    for flags in [BACKFILL, &["--backfill", "--dry-run"]] {
+        sums.deploy(&source, 3, flags)
+            .refuses(&["offsets 0 to 9", "--backfill-from oldest"]);
+    }
+    let dry_run = sums.deploy(&source, 3, &["--backfill-from", "oldest", "--dry-run"]);
+    let text = format!("{}{}", dry_run.fine(), dry_run.err);
+    assert!(
+        text.contains("table 'numbers' has records since 20"),
+        "{text}"
+    );
     sums.send(&producer, 30..40);
     sums.wait_for(2, 0..40);
 

@@ -230,3 +230,41 @@ fn a_backfill_recognizes_other_spellings_and_can_be_undone() {
     totals.wait_for("totals", "0=3 1=5 2=7");
     wait_for_numbers(&service, 1..6);
 }
+
+#[test]
+#[ignore = "long: make test-full"]
+fn a_backfill_deletes_the_keys_of_earlier_rows_or_says_that_they_stay() {
+    let (totals, service) = (Totals::start("stray"), quick_service());
+    let script = |query: &str| {
+        let tables = input(&service, "n BIGINT") + &totals.table("", "totals");
+        format!("{tables} INSERT INTO totals SELECT {query};")
+    };
+    let backfill = |query| {
+        let said = deploy(&service, &script(query), &["--backfill"]);
+        said.fine();
+        said.err
+    };
+    publish(&service, "1", 0..4);
+    deploy(&service, &script("n, n FROM input"), &[]).fine();
+    totals.wait_for("totals", "0=0 1=1 2=2 3=3");
+
+    let skip = ["skip-record", "app", "--split", "1", "--offset", "2"];
+    service.app(&skip).fine();
+    assert!(!backfill("n, n FROM input").contains("from now on"));
+    totals.wait_for("totals", "0=0 2=2 3=3");
+
+    // Only the previous version fails on the first record.
+    deploy(&service, &script("n, 100 / n FROM input"), &[]).fine();
+    assert!(!backfill("n, 60 / n FROM input WHERE n > 0").contains("from now on"));
+    totals.wait_for("totals", "2=30 3=20");
+
+    // Its filter fails on the first record too.
+    deploy(
+        &service,
+        &script("n, 60 / n FROM input WHERE 6 / n < 3"),
+        &[],
+    )
+    .fine();
+    assert!(backfill("n, n FROM input WHERE n > 2").contains("keeps any keys"));
+    totals.wait_for("totals", "2=30 3=3");
+}

@@ -13,6 +13,8 @@ use weir_connectors_api::{
 use weir_dataflow::{Error, Result, SinkWriter, SourceReader};
 use weir_proto::v1;
 
+use super::job::{decode, skipped_row};
+
 pub const CONNECTORS: ConnectorRegistry = ConnectorRegistry::new(&[&[&Streams]], Formats::NONE);
 
 struct Streams;
@@ -66,6 +68,21 @@ impl SourceFactory for Streams {
 
     fn replayable(&self, _: &v1::Source) -> Replayable {
         Replayable::Exactly
+    }
+
+    fn check_skipped_record(
+        &self,
+        _: OptionReader<'_>,
+        _: &v1::Source,
+        _: &v1::RecordPosition,
+    ) -> Result<()> {
+        Ok(())
+    }
+
+    fn has_passed(&self, positions: &[Bytes], record: &v1::RecordPosition) -> Option<bool> {
+        let record = skipped_row(record);
+        let mut positions = decode(positions).into_iter();
+        Some(positions.any(|next| next.stream == record.stream && next.value > record.value))
     }
 
     fn positions_of(&self, name: &str, positions: &[Bytes]) -> Option<Vec<Bytes>> {

@@ -4,6 +4,9 @@ use std::collections::BTreeSet;
 
 use rand::RngExt as _;
 use rand::rngs::StdRng;
+use weir_proto::v1;
+
+use super::job::{Route, routes};
 
 pub const STREAMS: [char; 3] = ['a', 'b', 'c'];
 /// Has the number of records of each stream. The other sinks have the records.
@@ -79,6 +82,30 @@ impl Design {
                 .sources
                 .iter()
                 .any(|source| !source.streams.is_empty() && !source.sinks.is_empty())
+    }
+
+    /// Whether the graph has its tables.
+    pub fn is_planned_as(&self, graph: &v1::JobGraph) -> bool {
+        let own = self.sources.iter().enumerate();
+        let own = own.filter(|(_, source)| !source.streams.is_empty() && !source.sinks.is_empty());
+        let own = own.map(|(index, source)| (format!("t{index}"), source.streams.clone()));
+        let theirs = graph.sources().map(|(_, source)| {
+            let streams = source.options["names"].chars().filter(|name| *name != ';');
+            (source.table.clone(), BTreeSet::from_iter(streams))
+        });
+        let has_route = |route: &Route| {
+            let mut sources = self.sources.iter();
+            sources.any(|it| it.streams.contains(&route.stream) && it.sinks.contains(route.sink))
+        };
+        let count = self
+            .sources
+            .iter()
+            .map(|it| it.streams.len() * it.sinks.len());
+        let mut logs = graph.sinks().filter(|sink| sink.table == "log");
+        BTreeSet::from_iter(own) == BTreeSet::from_iter(theirs)
+            && routes(graph).iter().all(has_route)
+            && routes(graph).len() == count.sum::<usize>()
+            && logs.all(|sink| sink.options["transactional"] == self.is_transactional.to_string())
     }
 
     pub fn script(&self) -> String {

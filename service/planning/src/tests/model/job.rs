@@ -28,11 +28,13 @@ pub struct Route {
 }
 
 /// The streams and the sinks.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct Tables {
     /// Of every stream.
     pub length: u64,
     pub backfills: u64,
+    /// A restore has said that the records before this offset may be written again.
+    pub repeatable_below: u64,
     rows: BTreeMap<String, Vec<Row>>,
     /// Those of completed checkpoints, by their IDs. A commit takes the rows.
     transactions: Vec<(String, Vec<Row>)>,
@@ -57,10 +59,24 @@ impl Tables {
             if *sink == TOTALS {
                 row.value > self.length
             } else {
-                !seen.insert((*sink, *row))
+                !seen.insert((*sink, *row)) && row.value >= self.repeatable_below
             }
         })
         .collect()
+    }
+
+    /// The keys of [`TOTALS`] that have not been deleted.
+    pub fn totals(&self) -> BTreeMap<char, u64> {
+        let mut totals = last_values(self.rows.get(TOTALS).map_or(&[], Vec::as_slice));
+        totals.retain(|_, count| *count > 0);
+        totals
+    }
+
+    /// The job fails before its checkpoint, when only [`TOTALS`] has received its rows.
+    pub fn attempt(&mut self, graph: &v1::JobGraph, restored: &v1::Manifest) {
+        let mut after = self.clone();
+        run(graph, restored, &mut after, false);
+        self.rows.extend(after.rows.remove_entry(TOTALS));
     }
 
     pub fn missing(&self, route: &Route, optional: &BTreeSet<Row>) -> u64 {
@@ -196,6 +212,10 @@ pub fn run(
             Some(replay) => replay.descriptions.clone(),
             None => weir_edits::describe(graph, CONNECTORS).unwrap(),
         },
+        graph: match &graph.replay {
+            Some(replay) => replay.graph.clone(),
+            None => weir_edits::stored_graph(graph, CONNECTORS),
+        },
         commit_status: v1::CommitStatus::Unconfirmed.into(),
         ..Default::default()
     }
@@ -309,7 +329,7 @@ fn encode(values: &BTreeMap<char, u64>) -> Vec<Bytes> {
         .collect()
 }
 
-fn decode(items: &[Bytes]) -> Vec<Row> {
+pub fn decode(items: &[Bytes]) -> Vec<Row> {
     let row = |item: &Bytes| Row {
         stream: char::from(item[0]),
         value: str::from_utf8(&item[1..]).unwrap().parse().unwrap(),

@@ -10,6 +10,7 @@ use weir_application::reconcile::{
     self, Command, Decision, Effect, Limits, Observation, Outcome, RecordExt as _, Round,
 };
 use weir_common::problem::Problem;
+use weir_proto::v1::restore::Kind;
 use weir_proto::v1::{self, JobState};
 
 use super::connector::CONNECTORS;
@@ -21,7 +22,7 @@ use crate::error::{Error, Result};
 use crate::launch::{self, Restored};
 use crate::storage::load_plan;
 use crate::tests::service::{NOW_MS, Service};
-use crate::{backfill, ledger, resume};
+use crate::{backfill, resume};
 
 const TICK_MS: i64 = 500;
 const TICKS_MAX: usize = 2000;
@@ -34,6 +35,8 @@ const LIMITS: Limits = Limits {
 #[derive(Debug)]
 pub enum Change {
     Deploy(Design),
+    /// From the savepoint with this path.
+    Restore(Design, String),
     Rollback,
 }
 
@@ -56,10 +59,14 @@ pub struct World {
     pub tables: Tables,
     /// Commits fail, and the cluster is lost, at random.
     pub has_faults: bool,
+    /// The next job that runs fails before its first checkpoint.
+    pub fails_next_job: bool,
     /// Jobs that have started with positions from the ledger.
     pub resumptions: u64,
     /// The record, the files and the manifests.
     pub service: Service,
+    /// The user accepts the repeated output of a drain.
+    pub is_drained: bool,
     keeps_positions: bool,
     now_ms: i64,
     term: u64,
@@ -76,8 +83,10 @@ impl World {
             random: StdRng::seed_from_u64(seed),
             tables: Tables::default(),
             has_faults: false,
+            fails_next_job: false,
             resumptions: 0,
             service: Service::default(),
+            is_drained: false,
             keeps_positions: seed % 2 == 1,
             now_ms: NOW_MS,
             term: 1,
@@ -103,6 +112,11 @@ impl World {
     /// For the message of a failure.
     pub fn story(&self) -> String {
         format!("\n{}", self.events.join("\n"))
+    }
+
+    pub fn last_replay(&self) -> &v1::JobGraph {
+        let mut graphs = self.jobs.iter().flat_map(|job| &job.record.graph);
+        graphs.rfind(|graph| graph.replay.is_some()).unwrap()
     }
 
     pub fn skipped(&self) -> BTreeSet<Row> {
@@ -137,7 +151,10 @@ impl World {
             ..Default::default()
         });
         let answer = match change {
-            Change::Deploy(design) => self.request_deployment(design, backfill, accepts).await,
+            Change::Deploy(design) => self.request_deployment(design, "", backfill, accepts).await,
+            Change::Restore(design, path) => {
+                self.request_deployment(design, path, None, accepts).await
+            }
             Change::Rollback => self.request_rollback(backfill, accepts).await,
         };
         let answer = answer.map_err(Problem::from);
@@ -155,6 +172,7 @@ impl World {
     async fn request_deployment(
         &mut self,
         design: &Design,
+        savepoint: &str,
         backfill: Option<v1::Backfill>,
         accepts: bool,
     ) -> Result<Answer> {
@@ -173,6 +191,14 @@ impl World {
             backfill,
             restore: Some(v1::Restore {
                 allow_non_restored_state: accepts && backfill.is_none(),
+                allow_repeated_output: self.is_drained,
+                kind: if savepoint.is_empty() {
+                    Kind::Unspecified
+                } else {
+                    Kind::Savepoint
+                }
+                .into(),
+                source: savepoint.to_owned(),
                 ..Default::default()
             }),
             ..Default::default()
@@ -226,6 +252,42 @@ impl World {
         }
     }
 
+    /// In the first source that reads its stream.
+    pub async fn skip(&mut self, row: Row) {
+        let plan = self.service.plan().await;
+        let mut sources = plan.sources().map(|(_, source)| source);
+        let Some(source) = sources.find(|it| it.options["names"].contains(row.stream)) else {
+            return;
+        };
+        let record = v1::SkippedRecord {
+            position: Some(v1::RecordPosition {
+                split: row.stream.to_string(),
+                offset: row.value.to_string(),
+                ..Default::default()
+            }),
+            ..weir_edits::skips::record_of(source, CONNECTORS)
+        };
+        self.send(Command::Repair(v1::repair::Kind::Skip(record)))
+            .await;
+    }
+
+    /// Stops the running application, and returns the path of a copy of its state.
+    pub async fn stop_with_savepoint(&mut self) -> String {
+        self.send(Command::Stop { force: false }).await;
+        let latest = self.record().latest_restore_point(None).unwrap();
+        let path = format!("s3://savepoints/{}", self.now_ms);
+        let manifest = self.service.manifests[&latest.path].clone();
+        self.service.manifests.insert(path.clone(), manifest);
+        self.events.push(format!("savepoint {path}"));
+        path
+    }
+
+    /// The application must be stopped. Its tables stay.
+    pub fn delete(&mut self) {
+        self.events.push("deletion".to_owned());
+        self.service.record = None;
+    }
+
     /// The job ends between a checkpoint and its commit.
     pub async fn stop_before_commit(&mut self) {
         if let Some(index) = self.writer() {
@@ -260,10 +322,13 @@ impl World {
     /// Starts the application, and commits all of its input. Returns the job's graph, unless it cannot start.
     pub async fn catch_up(&mut self) -> Option<v1::JobGraph> {
         if !self.record().state().job_active {
-            let restore =
-                resume::start(self.context(), self.record(), v1::Restore::default(), false)
-                    .await
-                    .ok()?;
+            let restore = v1::Restore {
+                allow_repeated_output: self.is_drained,
+                ..Default::default()
+            };
+            let restore = resume::start(self.context(), self.record(), restore, false)
+                .await
+                .ok()?;
             self.send(Command::Start(restore)).await;
         }
         let index = self.writer()?;
@@ -396,9 +461,6 @@ impl World {
                 version, restore, ..
             } => return self.prepare(*version, restore).await,
             Effect::BeginRound(round) => return self.begin_round(round).await,
-            Effect::PrepareLedger(round) => {
-                return Ok(Outcome::Ledger(self.plan_round(round).await?.1));
-            }
             Effect::FindUncommitted { path } => {
                 return Ok(Outcome::Uncommitted(weir_edits::uncommitted_tables(
                     &self.service.manifests[path],
@@ -422,7 +484,12 @@ impl World {
                         return Ok(Outcome::Pending(String::new()));
                     }
                     Effect::Savepoint { path, .. } => self.checkpoint(index, Some(path), true),
-                    _ => self.finish(index),
+                    _ => {
+                        let drained = matches!(effect, Effect::Suspend { drain: true, .. });
+                        self.finish(index);
+                        let path = &self.jobs[index].record.checkpoints[0].path;
+                        self.service.manifests.get_mut(path).unwrap().drained = drained;
+                    }
                 }
             }
             Effect::Reserve { .. } | Effect::Remove { .. } | Effect::RemovePlan { .. } => {}
@@ -433,24 +500,8 @@ impl World {
 
     async fn plan(&self, version: u64) -> v1::JobGraph {
         let record = self.record();
-        let mut graph = load_plan(&self.service, record, record.version(version).unwrap())
-            .await
-            .unwrap();
-        for operator in graph
-            .vertices
-            .iter_mut()
-            .flat_map(|vertex| &mut vertex.chain)
-        {
-            if let Some(v1::operator::Kind::Source(source)) = &mut operator.kind {
-                source.skipped_records = record
-                    .state()
-                    .skipped_records
-                    .iter()
-                    .flat_map(|skipped| skipped.position.clone())
-                    .collect();
-            }
-        }
-        graph
+        let plan = load_plan(&self.service, record, record.version(version).unwrap());
+        plan.await.unwrap()
     }
 
     async fn prepare(&self, version: u64, restore: &v1::Restore) -> Result<Outcome> {
@@ -463,12 +514,11 @@ impl World {
         let launch = launch::prepare(self.context(), version, &mut graph, restored).await?;
         Ok(Outcome::Prepared {
             graph: Arc::new(graph),
-            contents: launch.contents,
-            ledger: Some(launch.ledger),
+            ledgers: Some(Box::new((launch.pending, launch.own))),
         })
     }
 
-    async fn plan_round(&self, round: &Round) -> Result<(v1::JobGraph, v1::Ledger)> {
+    async fn plan_round(&self, round: &Round) -> Result<v1::JobGraph> {
         let (context, record) = (self.context(), self.record());
         let previous = self
             .plan(
@@ -477,25 +527,12 @@ impl World {
                     .number,
             )
             .await;
-        let (new, history) = (
-            self.plan(round.version).await,
-            ledger::history(context).await?,
-        );
+        let new = self.plan(round.version).await;
         let point = record
             .latest_restore_point(self.job(&record.state().job_id).as_deref())
             .unwrap();
         let manifest = &self.service.manifests[&point.path];
-        let planned = backfill::plan(context, record, (&previous, &new), &history, round.options)
-            .map_err(Error::Rejected)?;
-        let graph = planned
-            .graph(round.number, round.is_last, manifest)
-            .map_err(|error| Error::Rejected(error.into()))?;
-        Ok((
-            graph,
-            planned
-                .ledger(round.version, manifest, self.now_ms)
-                .unwrap(),
-        ))
+        backfill::graph(context, record, (previous, new), manifest, round).await
     }
 
     async fn begin_round(&mut self, round: &Round) -> Result<Outcome> {
@@ -505,7 +542,7 @@ impl World {
             };
             self.checkpoint(index, None, true);
         }
-        let (graph, _) = self.plan_round(round).await?;
+        let graph = self.plan_round(round).await?;
         let Some(index) = self
             .record()
             .state()
@@ -515,8 +552,7 @@ impl World {
         else {
             return Ok(Outcome::Prepared {
                 graph: Arc::new(graph),
-                contents: v1::SinkContents::Unknown,
-                ledger: None,
+                ledgers: None,
             });
         };
         let (job, replay) = (&mut self.jobs[index], graph.replay.as_deref().unwrap());
@@ -571,6 +607,15 @@ impl World {
             (JobState::Running, Some(_)) => {
                 self.tables.backfills += 1;
                 self.finish(index);
+            }
+            (JobState::Running, None)
+                if self.fails_next_job && job.record.checkpoints.is_empty() =>
+            {
+                self.fails_next_job = false;
+                self.tables.length += 1;
+                self.tables.attempt(graph, &job.state);
+                self.events.push("    the job fails".to_owned());
+                self.end(index, JobState::Failed);
             }
             (JobState::Running, None) if self.random.random_ratio(1, 3) => {
                 let commits = !self.fails();
