@@ -1,5 +1,6 @@
 //! Runs operators in tests: as one subtask or as several, with restores at other parallelisms.
 
+pub mod heap;
 mod rows;
 mod specs;
 pub mod timed_join;

@@ -2,5 +2,6 @@
 
 mod aggregates;
 mod joins;
+mod large_values;
 mod nexmark;
 mod rows;

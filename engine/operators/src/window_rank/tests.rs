@@ -5,7 +5,7 @@ use weir_proto::v1::operator::Kind;
 use super::*;
 use crate::testing::{
     Fixture, TIME, after_restore, assert_frozen, create, integers, lines, order_by, rows_in,
-    rows_until, short, side_by_side, sorted, time, window_rows,
+    rows_until, short, side_by_side, sorted, stored, time, window_rows,
 };
 
 fn input() -> SchemaRef {
@@ -141,4 +141,28 @@ fn updates_are_refused() {
     let error = harness.push(0, rows("-D 5 1 0")).unwrap_err();
     assert!(error.to_string().contains("insert-only"), "{error}");
     assert!(create(Kind::WindowRank(spec(0, 1, true))).is_err());
+}
+
+#[test]
+fn many_windows_keep_few_rows_in_memory_and_in_their_snapshots() {
+    let mut harness = fixture(&spec(1, 3, false)).with_memory(1 << 20).open();
+    let mut most = (0, 0);
+    for value in 0..300 {
+        // Each row displaces a stored one.
+        harness
+            .push(
+                0,
+                rows(&lines(0..50, |window| format!("{value} 1 {window}"))),
+            )
+            .unwrap();
+        most = (
+            most.0.max(harness.memory_bytes()),
+            most.1.max(stored(&mut harness)),
+        );
+    }
+    assert!(most.0 < 200_000 && most.1 <= 50 * 6, "{most:?}");
+    let mut restored = fixture(&spec(1, 3, false)).restore(&harness.snapshot().unwrap());
+    let found = rows_until(&mut restored, i64::MAX);
+    let values = found.iter().map(|row| row.split(' ').nth(1).unwrap());
+    assert_eq!(Vec::from_iter(values), ["299", "298", "297"].repeat(50));
 }

@@ -1,0 +1,57 @@
+//! Jobs whose results are many times larger than memory leave a neighbor on their task manager unharmed.
+
+use weir_tests::memory::run_together;
+
+const BUDGET: u64 = 64 << 20;
+
+/// Rows numbered from 1 that are 10 ms apart, and that only the final watermark releases. `doc` is their text.
+fn events(rows: u64, doc: &str) -> String {
+    format!(
+        "CREATE TABLE events (n BIGINT, doc AS {doc}, ts AS TO_TIMESTAMP_LTZ(n * 10, 3), WATERMARK FOR ts AS ts - INTERVAL '1' DAY)
+         WITH ('connector' = 'datagen', 'rows-per-second' = '2000',
+           'fields.n.kind' = 'sequence', 'fields.n.start' = '1', 'fields.n.end' = '{rows}');"
+    )
+}
+
+/// Prints the number of rows of `query`, and the total length of their column `doc`.
+fn summary(name: &str, events: &str, query: &str) -> String {
+    format!(
+        "{events} SELECT '{name}' AS job, COUNT(*) AS n, SUM(CAST(CHAR_LENGTH(doc) AS BIGINT)) AS total FROM ({query});"
+    )
+}
+
+#[test]
+#[ignore = "long: make test-full"]
+fn large_values_and_fan_outs_beside_a_neighbor() {
+    let large = events(8000, "RPAD(CAST(n AS STRING), 50000, 'x')");
+    let one_large = events(8000, "IF(n = 1, REPEAT('x', CAST(n AS INT) * 100000), 'y')");
+    let sessions = "SELECT LAST_VALUE(doc) AS doc FROM TABLE(SESSION(TABLE events PARTITION BY n, DESCRIPTOR(ts), INTERVAL '1' MINUTE))
+        GROUP BY n, window_start, window_end";
+    let first = "SELECT FIRST_VALUE(doc) OVER (ORDER BY ts) AS doc FROM events";
+    let neighbor = format!(
+        "{} SELECT 'neighbor' AS job, COUNT(*) AS n, SUM(n) AS total FROM events;",
+        events(30_000, "'y'")
+    );
+    let scripts = [
+        summary("sessions", &large, sessions),
+        summary("first", &one_large, first),
+        neighbor,
+    ];
+    let measured = run_together(BUDGET, 1, &scripts.each_ref().map(String::as_str)).unwrap();
+    for (job, rows, total) in [
+        ("sessions", 8000, 8000 * 50_000),
+        ("first", 8000, 8000 * 100_000),
+        ("neighbor", 30_000, 15_000 * 30_001),
+    ] {
+        let last = measured
+            .lines
+            .iter()
+            .rfind(|line| line.contains(job))
+            .unwrap();
+        assert!(
+            last.contains(&format!(r#""n":{rows},"total":{total}"#)),
+            "{last}"
+        );
+    }
+    measured.assert_within_budget();
+}
