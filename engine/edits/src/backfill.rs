@@ -19,7 +19,7 @@ pub(crate) use exactness::uses_of_clock;
 pub use exactness::{contents_after_edit, follows_watermark};
 
 use crate::checkpoint::Checkpoint;
-use crate::ledger::{Hazard, History, Operation, Start};
+use crate::ledger::{Hazard, History, Start};
 use error::Result;
 use plan::{Node, Plan};
 use sinks::Route;
@@ -86,11 +86,7 @@ impl<'a> Backfill<'a> {
                     .insert(format!("in the previous version, {obstacle}"));
             }
         }
-        let operation = Operation::Backfill {
-            previous: request.previous,
-            new: request.new,
-        };
-        for hazard in request.history.assess(operation)?.hazards {
+        for hazard in (request.history).backfill_hazards(request.previous, request.new)? {
             let clauses = if hazard.needs_consent() {
                 &mut findings.inexact
             } else {

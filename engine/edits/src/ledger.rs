@@ -5,8 +5,6 @@ mod inputs;
 mod reading;
 mod record;
 
-use std::collections::BTreeMap;
-
 use prost::Message as _;
 use weir_connectors_api::ConnectorRegistry;
 use weir_dataflow::Result;
@@ -17,6 +15,7 @@ use crate::location::{Table, has_other_identity, is_same_data};
 use crate::meaning::keeps_no_rows;
 pub use hazard::Hazard;
 pub use inputs::Start;
+pub use reading::Assessment;
 use record::Entry;
 pub use record::remember;
 
@@ -33,51 +32,6 @@ pub struct History {
     pub connectors: ConnectorRegistry,
 }
 
-/// Something that an application is about to do.
-#[derive(Debug, Clone, Copy)]
-pub enum Operation<'a> {
-    /// A deployment, start, rollback or restore.
-    Start(Start<'a>),
-    /// A rollback to a snapshot.
-    Rewind {
-        /// When the snapshot was taken.
-        snapshot_ms: i64,
-    },
-    /// A replay of the input.
-    Backfill {
-        /// The plan that has written to the sinks.
-        previous: &'a v1::JobGraph,
-        /// The plan that replaces it.
-        new: &'a v1::JobGraph,
-    },
-    /// A deletion that keeps no snapshot.
-    Delete,
-}
-
-/// What an operation would do to the sinks.
-#[derive(Debug, Default)]
-pub struct Assessment {
-    /// What Weir cannot avoid.
-    pub hazards: Vec<Hazard>,
-    /// By the UID of a source: the positions that avoid further ones.
-    resumed: BTreeMap<String, v1::KeptPositions>,
-}
-
-impl Assessment {
-    /// Lets sources continue where an earlier version has stopped reading.
-    pub fn resume(&self, graph: &mut v1::JobGraph) {
-        for operator in graph
-            .vertices
-            .iter_mut()
-            .flat_map(|vertex| &mut vertex.chain)
-        {
-            if let Some(Kind::Source(source)) = &mut operator.kind {
-                source.resumed_positions = self.resumed.get(&operator.uid).cloned().map(Box::new);
-            }
-        }
-    }
-}
-
 impl History {
     /// Of an application that has not run.
     pub fn empty(connectors: ConnectorRegistry) -> Self {
@@ -89,38 +43,27 @@ impl History {
         }
     }
 
+    /// Uncommitted output is no hazard here: the job commits it, or `fit` refuses the job.
+    ///
     /// # Errors
-    /// If a graph is malformed.
-    pub fn assess(&self, operation: Operation<'_>) -> Result<Assessment> {
-        let mut assessment = Assessment::default();
+    /// If the graph is malformed.
+    pub fn assess(&self, start: Start<'_>) -> Result<Assessment> {
+        let sources = inputs::sources(start, &self.identities, self.connectors)?;
+        let earlier = (!self.is_continued_by(start))
+            .then(|| start.state.and_then(of_snapshot).unwrap_or_default());
+        let mut assessment = reading::decide(earlier.as_ref().unwrap_or(&self.ledger), &sources);
         let hazards = &mut assessment.hazards;
-        match operation {
-            // The job commits the output in its state, or `fit` refuses it.
-            Operation::Start(start) => {
-                let sources = inputs::sources(start, &self.identities, self.connectors)?;
-                let earlier = (!self.is_continued_by(start))
-                    .then(|| start.state.and_then(of_snapshot).unwrap_or_default());
-                let readings = reading::decide(earlier.as_ref().unwrap_or(&self.ledger), &sources);
-                (*hazards, assessment.resumed) = (readings.hazards, readings.resumed);
-                hazards.extend(earlier.map(|_| Hazard::LaterRows));
-                hazards.extend(start.state.filter(|it| it.drained).map(|_| Hazard::Drained));
-            }
-            Operation::Rewind { snapshot_ms } => {
-                hazards.extend(
-                    (snapshot_ms <= self.ledger.backfilled_ms).then_some(Hazard::Backfilled),
-                );
-            }
-            Operation::Backfill { previous, new } => {
-                *hazards = self.backfill_hazards(previous, new)?
-            }
-            Operation::Delete => hazards.extend(self.uncommitted(|_| false)),
-        }
-        assessment.hazards.sort();
-        assessment.hazards.dedup();
+        hazards.extend(earlier.map(|_| Hazard::LaterRows));
+        hazards.extend(start.state.filter(|it| it.drained).map(|_| Hazard::Drained));
         Ok(assessment)
     }
 
-    fn backfill_hazards(&self, previous: &v1::JobGraph, new: &v1::JobGraph) -> Result<Vec<Hazard>> {
+    /// `previous` is the plan that has written to the sinks.
+    pub(crate) fn backfill_hazards(
+        &self,
+        previous: &v1::JobGraph,
+        new: &v1::JobGraph,
+    ) -> Result<Vec<Hazard>> {
         let is_committed = |table: &str| {
             let mut before = previous.sinks().filter(|old| old.table == table);
             before.any(|old| {
@@ -129,7 +72,9 @@ impl History {
                 })
             })
         };
-        let mut hazards = self.uncommitted(is_committed);
+        let uncommitted = self.ledger.uncommitted.iter().flat_map(|it| &it.tables);
+        let lost = uncommitted.filter(|table| !is_committed(table)).cloned();
+        let mut hazards = Vec::from_iter(lost.map(|table| Hazard::Uncommitted { table }));
         let (continued, added): (Vec<_>, Vec<_>) = new
             .sinks()
             .filter(|sink| !keeps_no_rows(sink))
@@ -156,19 +101,6 @@ impl History {
             }
         }
         Ok(hazards)
-    }
-
-    fn uncommitted(&self, is_committed_later: impl Fn(&str) -> bool) -> Vec<Hazard> {
-        let tables = self
-            .ledger
-            .uncommitted
-            .iter()
-            .flat_map(|output| &output.tables);
-        let lost = tables.filter(|table| !is_committed_later(table));
-        lost.map(|table| Hazard::Uncommitted {
-            table: table.clone(),
-        })
-        .collect()
     }
 
     /// An earlier snapshot stays the latest state until the job that has restored it takes a checkpoint.

@@ -2,7 +2,7 @@
 
 use weir_application::reconcile::{RecordExt as _, choice_of_state, uncertain_checkpoint};
 use weir_common::problem::{Action, ErrorCode, Problem};
-use weir_edits::ledger::{History, Operation, of_snapshot};
+use weir_edits::ledger::{Hazard, History, of_snapshot};
 use weir_proto::v1::{self, SinkContents};
 use weir_snapshot::SnapshotError;
 
@@ -96,10 +96,9 @@ pub async fn check_deletion(
     if !is_guarded || request.keep_snapshots {
         return Ok(());
     }
-    let mut history = History::empty(context.connectors);
-    history.ledger.uncommitted = uncommitted_output(context, record).await;
-    let hazards = history.assess(Operation::Delete)?.hazards;
-    if hazards.is_empty() {
+    let output = uncommitted_output(context, record).await;
+    let tables = output.unwrap_or_default().tables;
+    if tables.is_empty() {
         return Ok(());
     }
     let name = &record.name;
@@ -109,7 +108,10 @@ pub async fn check_deletion(
     } else {
         format!("commit it with {start}")
     };
-    let details = String::from_iter(hazards.iter().map(|hazard| format!("\n  {hazard}")));
+    let hazards = tables
+        .into_iter()
+        .map(|table| Hazard::Uncommitted { table });
+    let details = String::from_iter(hazards.map(|hazard| format!("\n  {hazard}")));
     let message = format!(
         "application '{name}' may have uncommitted output, so nothing was deleted; {remedy}{details}\n  \
          to delete the application anyway, keep its snapshots or pass --discard-uncommitted-output"

@@ -8,7 +8,7 @@ use weir_application::reconcile::Refusal;
 use weir_common::problem::{ErrorCode, Problem};
 use weir_common::settings::IGNORE_UNCLAIMED_STATE;
 use weir_connectors_api::ConnectorRegistry;
-use weir_edits::ledger::{Assessment, Hazard, History, Operation, Start};
+use weir_edits::ledger::{Assessment, Hazard, History, Start};
 use weir_edits::{Edit, Fate, Verdict};
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind as OperatorKind;
@@ -177,11 +177,11 @@ impl State {
     }
 
     fn assess(&self, graph: &v1::JobGraph) -> Result<Assessment> {
-        Ok(self.history.assess(Operation::Start(Start {
+        Ok(self.history.assess(Start {
             graph,
             state: self.manifest(),
             is_latest: self.is_latest,
-        }))?)
+        })?)
     }
 
     /// What becomes of each operator's state, and of the positions in the ledger.

@@ -56,8 +56,6 @@ pub enum Hazard {
     LaterRows,
     #[error("the windows that a drain has emitted can be emitted again, with other rows")]
     Drained,
-    #[error("a backfill has changed the sinks")]
-    Backfilled,
     #[error(
         "table '{table}' keeps the rows that an earlier version has written, unless you empty it first"
     )]
@@ -75,7 +73,6 @@ impl Hazard {
             Self::Repeated { .. }
             | Self::Gap { .. }
             | Self::RepeatedLetters { .. }
-            | Self::Backfilled
             | Self::EarlierRows { .. }
             | Self::Uncommitted { .. } => true,
             Self::ReadAgain { .. }

@@ -1,18 +1,36 @@
 //! Decides where a source begins an input whose positions its state lacks.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use weir_proto::v1;
+use weir_proto::v1::operator::Kind;
 
 use super::hazard::Hazard;
 use super::inputs::{Input, Output, Position, Source};
 use crate::location::{has_other_identity, is_same_data, is_spelled_alike};
 
-#[derive(Default)]
-pub(super) struct Readings {
-    pub hazards: Vec<Hazard>,
-    /// By the UID of the source.
-    pub resumed: BTreeMap<String, v1::KeptPositions>,
+/// What a deployment, start, rollback or restore would do to the sinks.
+#[derive(Debug, Default)]
+pub struct Assessment {
+    /// What Weir cannot avoid.
+    pub hazards: BTreeSet<Hazard>,
+    /// By the UID of a source: the positions that avoid further ones.
+    resumed: BTreeMap<String, v1::KeptPositions>,
+}
+
+impl Assessment {
+    /// Lets sources continue where an earlier version has stopped reading.
+    pub fn resume(&self, graph: &mut v1::JobGraph) {
+        for operator in graph
+            .vertices
+            .iter_mut()
+            .flat_map(|vertex| &mut vertex.chain)
+        {
+            if let Some(Kind::Source(source)) = &mut operator.kind {
+                source.resumed_positions = self.resumed.get(&operator.uid).cloned().map(Box::new);
+            }
+        }
+    }
 }
 
 /// What the way to one sink needs of an input that the application has read before.
@@ -27,8 +45,8 @@ struct Need<'a> {
     requires_earlier_rows: bool,
 }
 
-pub(super) fn decide(ledger: &v1::Ledger, sources: &[Source<'_>]) -> Readings {
-    let mut readings = Readings::default();
+pub(super) fn decide(ledger: &v1::Ledger, sources: &[Source<'_>]) -> Assessment {
+    let mut assessment = Assessment::default();
     for source in sources {
         let lacking = source
             .inputs
@@ -39,14 +57,20 @@ pub(super) fn decide(ledger: &v1::Ledger, sources: &[Source<'_>]) -> Readings {
             match predecessor(ledger, source, &input.data) {
                 Some(entry) => {
                     let needs = needs(ledger, entry, (source, input), sources);
-                    resumed.extend(choose(entry, source, input, &needs, &mut readings.hazards));
+                    resumed.extend(choose(
+                        entry,
+                        source,
+                        input,
+                        &needs,
+                        &mut assessment.hazards,
+                    ));
                     if let Position::Stale(items) = &input.position {
                         outdated.extend(items.iter().map(|item| item.to_vec()));
                     }
                 }
-                None if ledger.has_unknown_past => {
-                    readings.hazards.extend(unknown_past(ledger, source, input))
-                }
+                None if ledger.has_unknown_past => assessment
+                    .hazards
+                    .extend(unknown_past(ledger, source, input)),
                 None => {}
             }
         }
@@ -55,10 +79,10 @@ pub(super) fn decide(ledger: &v1::Ledger, sources: &[Source<'_>]) -> Readings {
                 outdated,
                 ..merged(source, &resumed)
             };
-            readings.resumed.insert(source.uid.to_owned(), positions);
+            assessment.resumed.insert(source.uid.to_owned(), positions);
         }
     }
-    readings
+    assessment
 }
 
 /// One entry for each SQL table that has read the data, the latest first. A topic that was recreated has other records.
@@ -180,7 +204,7 @@ fn choose(
     source: &Source<'_>,
     input: &Input,
     needs: &[Need<'_>],
-    hazards: &mut Vec<Hazard>,
+    hazards: &mut BTreeSet<Hazard>,
 ) -> Option<v1::KeptPositions> {
     let (name, version) = (&input.data.name, entry.version);
     let positions = last_positions(entry, source, input);

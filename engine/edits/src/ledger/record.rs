@@ -101,13 +101,8 @@ impl Entry<'_> {
         mut ledger: v1::Ledger,
         state: Option<&v1::Manifest>,
     ) -> Result<v1::Ledger> {
-        let (history, start) = (
-            self.history,
-            Start {
-                state,
-                ..self.start
-            },
-        );
+        let (history, mut start) = (self.history, self.start);
+        start.state = state;
         let sources = inputs::sources(start, &history.identities, history.connectors)?;
         let skipped = (&ledger.skipped[..], &history.skipped[..]);
         ledger.skipped = skips::lacking(skipped, (start.graph, state), history.connectors);

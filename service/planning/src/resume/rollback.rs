@@ -7,7 +7,7 @@ use weir_application::reconcile::{
     stored_plan_refusal, undo_choice_of_state,
 };
 use weir_common::problem::{Action, ErrorCode, Problem};
-use weir_edits::ledger::{History, Operation};
+use weir_edits::ledger::History;
 use weir_job::Capabilities;
 use weir_proto::v1;
 
@@ -269,12 +269,10 @@ impl Rewind {
             Vec::from_iter(sinks).join("', '"),
             now_ms.saturating_sub(snapshot.created_ms).max(0) / 1000 + 1
         );
-        let snapshot_ms = snapshot.created_ms;
-        let assessment = history.assess(Operation::Rewind { snapshot_ms }).ok()?;
         Some(Self {
             snapshot: snapshot.name.clone(),
             consequence,
-            precedes_backfill: !assessment.hazards.is_empty(),
+            precedes_backfill: snapshot.created_ms <= history.ledger.backfilled_ms,
         })
     }
 }
