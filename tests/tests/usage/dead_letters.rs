@@ -291,3 +291,21 @@ fn a_table_that_cannot_hold_the_letters_is_refused() {
             .refuses(&["table.exec.dead-letter-table", expected]);
     }
 }
+
+#[test]
+fn the_letter_of_a_match_names_the_values_as_the_query_does() {
+    let script = "
+        CREATE TABLE t (id INT, `at` AS PROCTIME())
+          WITH ('connector' = 'datagen', 'fields.id.kind' = 'sequence', 'fields.id.start' = '1', 'fields.id.end' = '2');
+        CREATE TABLE letters (`reason` STRING, `record` STRING) WITH ('connector' = 'print');
+        CREATE TABLE o (n INT) WITH ('connector' = 'blackhole');
+        SET 'parallelism.default' = '1';
+        SET 'table.exec.dead-letter-table' = 'letters';
+        INSERT INTO o SELECT m FROM t MATCH_RECOGNIZE (
+          ORDER BY `at` MEASURES 1 / (SUM(A.id + 1) - B.id) AS m PATTERN (A B) DEFINE A AS A.id > 0, B AS B.id > 0);";
+    let letters = said(weir().args(["sql", "-e", script])).out;
+    assert!(
+        letters.contains("SUM(A.id + 1)") && letters.contains("B.id") && !letters.contains('$'),
+        "{letters}"
+    );
+}

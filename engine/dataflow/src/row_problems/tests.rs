@@ -36,3 +36,30 @@ fn an_example_is_one_short_printable_line() {
     let rows = batch(&columns, "7 null").unwrap();
     assert_eq!(Record::Row(rows.data(), 0).excerpt(), "id=7, name=NULL");
 }
+
+#[test]
+fn a_record_shows_no_generated_name() {
+    let names = [
+        "$price",
+        "$key5",
+        "$key7",
+        "#row",
+        "SUM(A.$argument0)",
+        "$SQUARED_DISTANCES(n)",
+    ];
+    let rows = batch(
+        &schema(&names.map(|name| (name, DataType::Int64))),
+        "1 2 3 4 5 6",
+    )
+    .unwrap();
+    let record = Record::Row(rows.data(), 0);
+    assert_eq!(
+        record.whole().unwrap(),
+        r#"{"$price":1,"(key)":2,"(key)0":3,"SUM(A.(expression))":5,"SUM_OF_SQUARED_DEVIATIONS(n)":6}"#
+    );
+    assert!(
+        record
+            .excerpt()
+            .starts_with("$price=1, (key)=2, (key)=3, SUM(A.")
+    );
+}

@@ -20,7 +20,7 @@ use crate::context::PlanContext;
 use crate::error::{Result, SqlError};
 use crate::rel::expr::column;
 use crate::rel::inputs::input_ref;
-use crate::rel::{self, Column, MatchValue, Rel, RelRef};
+use crate::rel::{self, Column, Label, MatchValue, Rel, RelRef};
 use crate::visit;
 
 /// A value as it is asked for: of a variable's rows, or of all.
@@ -32,6 +32,24 @@ struct Asked {
     function: &'static str,
     /// Without variables in front of its columns.
     argument: Option<ast::Expr>,
+}
+
+impl Asked {
+    /// As errors show it.
+    fn text(&self, variables: &[String]) -> String {
+        let argument = self
+            .argument
+            .as_ref()
+            .map_or("*".to_owned(), ToString::to_string);
+        let variable = self.variable.map(|index| format!("{}.", variables[index]));
+        let value = variable.unwrap_or_default() + &argument.replace('`', "");
+        match (self.pick, self.offset) {
+            (Pick::Last, 0) => value,
+            (Pick::Last, offset) => format!("LAST({value}, {offset})"),
+            (Pick::First, offset) => format!("FIRST({value}, {offset})"),
+            _ => format!("{}({value})", self.function),
+        }
+    }
 }
 
 /// Takes values out of expressions; in their place stands a name, `$0`, `$1` ....
@@ -425,7 +443,9 @@ type Resolved = (RelRef, Vec<MatchValue>, Vec<Column>);
 /// Finds the columns that values are of; what is computed for them becomes a column of the input.
 pub(super) fn resolve(
     context: &PlanContext<'_>,
-    Values { asked, .. }: Values,
+    Values {
+        asked, variables, ..
+    }: Values,
     input: RelRef,
     scope: &Scope,
     time: usize,
@@ -465,6 +485,7 @@ pub(super) fn resolve(
             true => input.columns[time].time,
             false => None,
         };
+        value_column.label = Label(Some(asked.text(&variables)));
         value_columns.push(value_column);
         values.push(MatchValue {
             variable: asked.variable,
