@@ -192,6 +192,6 @@ impl SinkFactory for Kafka {
         spec: &v1::Sink,
         context: SinkContext,
     ) -> Result<Box<dyn SinkWriter>> {
-        sink::open(options, spec, context)
+        Ok(Box::new(sink::open(options, spec, context)?))
     }
 }

@@ -13,6 +13,8 @@ mod pool;
 mod producer;
 mod round_size;
 mod sender;
+#[cfg(test)]
+mod tests;
 mod transactions;
 
 use std::sync::Arc;
@@ -75,11 +77,7 @@ pub struct KafkaSink {
 }
 
 /// Opens a writer.
-pub fn open(
-    reader: OptionReader<'_>,
-    spec: &v1::Sink,
-    context: SinkContext,
-) -> Result<Box<dyn SinkWriter>> {
+pub fn open(reader: OptionReader<'_>, spec: &v1::Sink, context: SinkContext) -> Result<KafkaSink> {
     let mut options = SinkOptions::read(&reader)?;
     let format = RecordFormat::read(&reader, &context.schema, &spec.primary_key)?;
     let runtime = context.runtime.clone();
@@ -138,7 +136,7 @@ pub fn open(
         committer,
     };
     sink.worker()?.submit(Command::Begin)?;
-    Ok(Box::new(sink))
+    Ok(sink)
 }
 
 fn committer(

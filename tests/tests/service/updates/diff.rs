@@ -1,4 +1,4 @@
-//! `weir app diff`.
+//! `weir app diff`, and what else tells CI about a deployment.
 
 use std::path::PathBuf;
 
@@ -8,7 +8,7 @@ use weir_tests::service::Service;
 use weir_tests::services::SharedKafka;
 use weir_tests::tier;
 
-use super::{deploy, directory, wait_for_numbers};
+use super::{deploy, directory, input, publish, wait_for_numbers};
 
 #[test]
 fn it_shows_the_rows_that_differ_and_writes_nothing() {
@@ -94,4 +94,54 @@ fn check_other_edits(service: &Service, edit: impl Fn(&str, &str) -> PathBuf) {
     service
         .app(&["diff", "app.sql"])
         .refuses(&["the new version fails on the sample"]);
+}
+
+#[test]
+fn dry_runs_diffs_and_the_history_list_the_same_changes() {
+    let service = Service::start().unwrap();
+    let script = "CREATE TABLE t (n INT) WITH ('connector' = 'datagen');
+                  CREATE TABLE o (n INT) WITH ('connector' = 'blackhole');
+                  INSERT INTO o SELECT n FROM t;";
+    deploy(&service, script, &["--no-start"]).fine();
+    service.write(
+        "app.yaml",
+        "name: app\ncode: app.sql\nparallelism: 2\nproperties: {db: {password: hidden}}",
+    );
+    let expected = json!([
+        {"field": "parallelism", "old": null, "new": "2"},
+        {"field": "properties.db.password", "old": null, "new": "******"},
+    ]);
+    let line = "parallelism: (not set) -> 2";
+    let dry_run = ["deploy", "app.yaml", "--dry-run"];
+    assert_eq!(service.app_json(&dry_run)["changes"], expected);
+    assert!(service.app(&dry_run).fine().contains(line));
+    assert!(
+        service
+            .app(&["diff", "app.yaml", "--records", "1"])
+            .fine()
+            .contains(line)
+    );
+    service.app(&["deploy", "app.yaml", "--no-start"]).fine();
+    assert_eq!(
+        service.app_json(&["history", "app"])["versions"][1]["changes"],
+        expected
+    );
+    assert!(
+        service
+            .app(&["history", "app"])
+            .fine()
+            .contains("parallelism:")
+    );
+}
+
+#[test]
+fn a_first_deployment_that_fails_at_once_is_an_error() {
+    let service = Service::start().unwrap();
+    publish(&service, "first", ["no number"]);
+    let script = input(&service, "s STRING")
+        + "CREATE TABLE o (n BIGINT) WITH ('connector' = 'blackhole');
+           INSERT INTO o SELECT CAST(s AS INT) + COUNT(*) FROM input GROUP BY s;";
+    service
+        .deploy("app", &script, "")
+        .refuses(&["failed", "cannot cast 'no number'"]);
 }

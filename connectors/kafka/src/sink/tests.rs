@@ -1,0 +1,170 @@
+//! The sink against librdkafka's mock brokers. The test's thread is the slot.
+
+use arrow::datatypes::{DataType, SchemaRef};
+use rdkafka::consumer::{BaseConsumer, Consumer as _};
+use rdkafka::mocking::MockCluster;
+use rdkafka::producer::DefaultProducerContext;
+use rdkafka::types::{RDKafkaApiKey, RDKafkaRespErr};
+use rdkafka::{ClientConfig, Message as _, Offset, TopicPartitionList};
+use weir_connectors_api::testing::{sink, sink_context};
+use weir_dataflow::testing::{batch, schema};
+
+use super::*;
+
+type Brokers = MockCluster<'static, DefaultProducerContext>;
+
+const PARTITIONS: i32 = 3;
+const KEYS: usize = 7;
+
+fn table() -> SchemaRef {
+    schema(&[("k", DataType::Int64), ("n", DataType::Int64)])
+}
+
+fn start(more: &[(&str, &str)]) -> (Brokers, KafkaSink) {
+    let brokers = MockCluster::new(1).unwrap();
+    brokers.create_topic("t", PARTITIONS, 1).unwrap();
+    let address = brokers.bootstrap_servers();
+    let options = [
+        ("topic", "t"),
+        ("properties.bootstrap.servers", &address),
+        ("format", "csv"),
+        ("key.format", "csv"),
+        ("key.fields", "k"),
+    ];
+    let spec = sink("kafka", &[&options, more].concat());
+    let reader = OptionReader::new("kafka", &spec.options);
+    let mut sink = open(reader, &spec, sink_context(table(), 0, 1)).unwrap();
+    pass(&mut sink, 0..1);
+    flush(&mut sink).unwrap();
+    (brokers, sink)
+}
+
+fn until(mut condition: impl FnMut() -> bool) {
+    let deadline = Instant::now() + Duration::from_secs(60);
+    while !condition() {
+        assert!(Instant::now() < deadline);
+        std::thread::sleep(Duration::from_millis(1));
+    }
+}
+
+fn write(sink: &mut KafkaSink, numbers: std::ops::Range<usize>) {
+    let rows = Vec::from_iter(numbers.map(|number| format!("{} {number}", number % KEYS)));
+    sink.write(&batch(&table(), &rows.join("\n")).unwrap())
+        .unwrap();
+}
+
+fn pass(sink: &mut KafkaSink, numbers: std::ops::Range<usize>) {
+    until(|| sink.ready().unwrap());
+    write(sink, numbers);
+    until(|| sink.release().unwrap().is_none());
+}
+
+fn flush(sink: &mut KafkaSink) -> Result<()> {
+    sink.prepare(1)?().map(drop)
+}
+
+/// Waits until the next small pass needs no thread.
+fn rest(sink: &mut KafkaSink) {
+    until(|| {
+        sink.free_sender()
+            .unwrap()
+            .is_some_and(|sender| !sender.has_events())
+    });
+    sink.tend().unwrap();
+}
+
+/// Reads the numbers below `end`, and checks that each is there once, in the order of its key.
+fn assert_written(brokers: &Brokers, end: usize) {
+    let mut config = ClientConfig::new();
+    config
+        .set("bootstrap.servers", brokers.bootstrap_servers())
+        .set("group.id", "test");
+    let consumer: BaseConsumer = config.create().unwrap();
+    let mut partitions = TopicPartitionList::new();
+    partitions.add_partition_range("t", 0, PARTITIONS - 1);
+    partitions.set_all_offsets(Offset::Beginning).unwrap();
+    consumer.assign(&partitions).unwrap();
+    let mut next = Vec::from_iter(0..KEYS);
+    for _ in 0..end {
+        let record = consumer.poll(Duration::from_secs(60)).unwrap().unwrap();
+        let value = record.payload_view::<str>().unwrap().unwrap();
+        let number: usize = value.split_once(',').unwrap().1.parse().unwrap();
+        assert_eq!(number, next[number % KEYS]);
+        next[number % KEYS] += KEYS;
+    }
+}
+
+#[test]
+fn small_passes_need_no_thread() {
+    let (brokers, mut sink) = start(&[]);
+    for first in (1..101).step_by(10) {
+        rest(&mut sink);
+        pass(&mut sink, first..first + 10);
+        // Only a starved test exceeds the slot's patience, or makes it look for events.
+        if sink.tended_at.elapsed() < PATIENCE {
+            assert!(sink.worker.is_none() && sink.sender.lock().is_unconfirmed);
+        }
+    }
+    assert_written(&brokers, 101);
+}
+
+#[test]
+fn small_and_large_passes_keep_their_order_through_retries() {
+    for is_idempotent in ["true", "false"] {
+        let (brokers, mut sink) = start(&[("properties.enable.idempotence", is_idempotent)]);
+        let mut end = 1;
+        for (index, rows) in [3, 2000, 1, 1, 200, 200, 5000, 9]
+            .repeat(3)
+            .into_iter()
+            .enumerate()
+        {
+            if index % 7 == 0 {
+                let retriable = RDKafkaRespErr::RD_KAFKA_RESP_ERR_NOT_ENOUGH_REPLICAS;
+                brokers.request_errors(RDKafkaApiKey::Produce, &[retriable]);
+            }
+            pass(&mut sink, end..end + rows);
+            end += rows;
+        }
+        flush(&mut sink).unwrap();
+        assert_written(&brokers, end);
+    }
+}
+
+#[test]
+fn a_rejected_small_pass_fails_the_barrier_and_the_idle_subtask() {
+    for has_barrier in [true, false] {
+        let (brokers, mut sink) = start(&[]);
+        rest(&mut sink);
+        brokers.request_errors(
+            RDKafkaApiKey::Produce,
+            &[RDKafkaRespErr::RD_KAFKA_RESP_ERR_INVALID_RECORD],
+        );
+        pass(&mut sink, 1..2);
+        if has_barrier {
+            assert!(
+                flush(&mut sink)
+                    .unwrap_err()
+                    .to_string()
+                    .contains("topic 't'")
+            );
+        }
+        until(|| sink.ready().is_err());
+        assert!(flush(&mut sink).is_err());
+    }
+}
+
+#[test]
+fn brokers_that_are_down_cause_backpressure_and_lose_nothing() {
+    let (brokers, mut sink) = start(&[]);
+    brokers.broker_down(1).unwrap();
+    let mut end = 1;
+    while sink.ready().unwrap() {
+        write(&mut sink, end..end + 50);
+        until(|| sink.release().unwrap().is_none());
+        end += 50;
+        assert!(end < 1000, "the queue is unbounded");
+    }
+    brokers.broker_up(1).unwrap();
+    flush(&mut sink).unwrap();
+    assert_written(&brokers, end);
+}
