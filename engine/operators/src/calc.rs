@@ -5,16 +5,15 @@ use std::sync::Arc;
 use arrow::array::BooleanArray;
 use arrow::datatypes::{Schema, SchemaRef};
 use datafusion_physical_expr::PhysicalExpr;
-use weir_dataflow::{
-    Batch, Context, Error, KeyedState, OpenContext, Operator, OperatorInfo, OperatorStates, Output,
-    Result,
-};
+use weir_dataflow::{Batch, Error, OpenContext, OperatorInfo, OperatorStates, Output, Result};
 use weir_expr::eval::{Projector, Selection, evaluate_predicate, with_fitting_rows};
 use weir_proto::v1;
 
-use crate::backlog::{Backlog, Producer, emit_backlog};
+use crate::backlog::{Backlog, Producer};
 use crate::defer;
 use crate::failed_rows::FailedRows;
+use crate::input::schemas;
+use crate::page::Page;
 use crate::postponed::Postponing;
 use crate::withheld::Withheld;
 
@@ -22,18 +21,13 @@ use crate::withheld::Withheld;
 const DESCRIBED_CHARS: usize = 200;
 
 /// `WHERE` and `SELECT` over the columns of one input.
-pub struct CalcOperator {
-    spec: v1::Calc,
-    watermark_ms: i64,
-    backlog: Option<Backlog<Calc>>,
-    withheld: Option<Withheld>,
-}
-
-/// The decoded expressions.
 pub(crate) struct Calc {
     step: Step,
     description: String,
     failed: FailedRows,
+    /// What CURRENT_WATERMARK returns. A source sets that itself.
+    watermark_ms: Option<i64>,
+    withheld: Option<Withheld>,
 }
 
 /// What is done with a batch.
@@ -53,16 +47,6 @@ pub(crate) struct Slices {
     batch: Batch,
     start: usize,
     rows: usize,
-}
-
-impl From<Batch> for Slices {
-    fn from(batch: Batch) -> Self {
-        Self {
-            start: 0,
-            rows: batch.num_rows(),
-            batch,
-        }
-    }
 }
 
 impl Calc {
@@ -91,11 +75,19 @@ impl Calc {
             step,
             description,
             failed: FailedRows::new(info),
+            watermark_ms: None,
+            withheld: None,
         })
     }
 
+    fn set_watermark(&self) {
+        if let Some(watermark_ms) = self.watermark_ms {
+            weir_expr::functions::set_watermark(watermark_ms);
+        }
+    }
+
     /// The outer error is that of an expression, after which fewer rows may be tried.
-    fn apply(&self, batch: Batch) -> weir_expr::Result<Result<Option<Batch>>> {
+    fn apply(&self, batch: &Batch) -> weir_expr::Result<Result<Option<Batch>>> {
         Ok(match &self.step {
             Step::Both(selection) => {
                 let (mask, rows) = selection.select(batch.data())?;
@@ -110,51 +102,101 @@ impl Calc {
             }
             Step::Where(filter) => {
                 let mask = evaluate_predicate(filter.as_ref(), batch.data())?;
-                keep(batch, &mask)
+                keep(batch.clone(), &mask)
             }
             Step::Postponing(filter, projection) => {
                 let mask = filter
                     .as_ref()
                     .map(|filter| evaluate_predicate(filter.as_ref(), batch.data()));
                 let kept = match mask.transpose()? {
-                    Some(mask) => keep(batch, &mask),
-                    None => Ok(Some(batch)),
+                    Some(mask) => keep(batch.clone(), &mask),
+                    None => Ok(Some(batch.clone())),
                 };
                 match kept {
                     Ok(Some(kept)) => kept.with_data(projection.apply(kept.data())?).map(Some),
                     other => other,
                 }
             }
-            Step::Nothing => Ok(Some(batch)),
+            Step::Nothing => Ok(Some(batch.clone())),
         })
     }
 }
 
 impl Producer for Calc {
+    type Spec = v1::Calc;
     type Input = Slices;
 
-    fn next_part(&self, input: &mut Slices) -> Result<(Option<Batch>, bool)> {
+    /// An empty projection passes the columns as they are.
+    fn open(spec: &Self::Spec, context: &OpenContext) -> Result<Self> {
+        let [input] = schemas(context)?;
+        let withheld = |condition| Withheld::new(decode(condition, input)?, &context.restored);
+        Ok(Self {
+            watermark_ms: Some(i64::MIN),
+            withheld: spec.provisional.as_ref().map(withheld).transpose()?,
+            ..Self::new(
+                spec,
+                input,
+                Arc::clone(&context.output_schema),
+                &context.info,
+            )?
+        })
+    }
+
+    fn input(&mut self, mut batch: Batch, _: i64) -> Result<Slices> {
+        if let Some(mut withheld) = self.withheld.take() {
+            self.set_watermark();
+            batch = withheld.admit(batch, |rows| self.apply(&rows).map(drop))?;
+            self.withheld = Some(withheld);
+        }
+        Ok(Slices {
+            start: 0,
+            rows: batch.num_rows(),
+            batch,
+        })
+    }
+
+    /// The size of a result is not known in advance, so its limit is that of [`with_fitting_rows`].
+    fn next_part(&self, input: &mut Slices, _: Page) -> Result<(Option<Batch>, bool)> {
+        self.set_watermark();
         let Slices { batch, start, rows } = input;
         *rows = (*rows).min(batch.num_rows() - *start);
-        let parts = with_fitting_rows(rows, |rows| {
-            let slice = batch.slice(*start, rows);
-            self.failed.isolate(slice.data(), |range| {
-                self.apply(slice.slice(range.start, range.len()))
-            })
-        })?;
-        let parts: Vec<Batch> = parts
-            .into_iter()
-            .filter_map(Result::transpose)
-            .collect::<Result<_>>()?;
-        let part = (!parts.is_empty())
-            .then(|| Batch::concat(&parts))
-            .transpose()?;
+        let join = |parts: Vec<Result<Option<Batch>>>| {
+            let parts = parts.into_iter().filter_map(Result::transpose);
+            let parts: Vec<Batch> = parts.collect::<Result<_>>()?;
+            (!parts.is_empty())
+                .then(|| Batch::concat(&parts))
+                .transpose()
+        };
+        let apply = |rows: &Batch| {
+            self.failed
+                .isolate_joined(rows, |rows| self.apply(rows), join)
+        };
+        let part = with_fitting_rows(rows, |rows| match rows {
+            0 => Ok(Ok(None)),
+            _ if rows == batch.num_rows() => apply(batch),
+            _ => apply(&batch.slice(*start, rows)),
+        })??;
         *start += *rows;
         Ok((part, *start == batch.num_rows()))
     }
 
     fn describe(&self) -> &str {
         &self.description
+    }
+
+    fn watermark(&mut self, watermark_ms: i64) -> Result<i64> {
+        if let (Some(withheld), i64::MAX) = (&self.withheld, watermark_ms) {
+            withheld.finish()?;
+        }
+        self.watermark_ms = Some(watermark_ms);
+        Ok(watermark_ms)
+    }
+
+    fn snapshot(&self) -> OperatorStates {
+        self.withheld
+            .as_ref()
+            .map(Withheld::states)
+            .unwrap_or_default()
     }
 }
 
@@ -163,6 +205,10 @@ fn keep(batch: Batch, mask: &BooleanArray) -> Result<Option<Batch>> {
     match mask.true_count() {
         0 => Ok(None),
         kept if kept == mask.len() => Ok(Some(batch)),
+        _ if batch.kinds().is_none() => Ok(Some(Batch::inserts(weir_expr::filter_rows(
+            batch.data(),
+            mask,
+        )?))),
         _ => {
             let kinds = batch.with_data(batch.data().project(&[])?)?.filter(mask)?;
             kinds
@@ -212,7 +258,8 @@ pub(crate) struct SourceSteps {
 }
 
 /// A source's filter, and the columns that are computed only for the rows that pass it.
-pub(crate) struct SourceFinish(Backlog<Calc>);
+#[derive(Default)]
+pub(crate) struct SourceFinish(Option<Backlog<Calc>>);
 
 impl SourceSteps {
     pub fn new(source: &v1::Source, read: &Schema, context: &OpenContext) -> Result<Self> {
@@ -235,100 +282,21 @@ impl SourceSteps {
         let watermark = source.watermark.and_then(|watermark| watermark.expr);
         let watermark = watermark.map(|expr| decode(&expr, &projected));
         let finish = Calc::new(&finish, &projected, Arc::clone(output), &context.info)?;
+        let finish = Some(finish).filter(|calc| !matches!(calc.step, Step::Nothing));
         Ok(Self {
             projector,
             watermark: watermark.transpose()?,
-            finish: SourceFinish(Backlog::new(finish)),
+            finish: SourceFinish(finish.map(|calc| Backlog::new(calc, context))),
         })
     }
 }
 
 impl SourceFinish {
     pub fn emit(&mut self, batch: Batch, out: &mut dyn Output) -> Result<()> {
-        self.0.push(batch.into(), out)?;
-        self.0.emit_all(out)
-    }
-}
-
-impl Default for SourceFinish {
-    fn default() -> Self {
-        Self(Backlog::new(Calc {
-            step: Step::Nothing,
-            description: String::new(),
-            failed: FailedRows::default(),
-        }))
-    }
-}
-
-impl CalcOperator {
-    /// An empty projection passes the columns as they are.
-    pub fn new(spec: v1::Calc) -> Self {
-        Self {
-            spec,
-            watermark_ms: i64::MIN,
-            backlog: None,
-            withheld: None,
-        }
-    }
-
-    fn states(&self) -> OperatorStates {
-        self.withheld
-            .as_ref()
-            .map(Withheld::states)
-            .unwrap_or_default()
-    }
-
-    /// Also sets what CURRENT_WATERMARK returns.
-    fn opened(&mut self) -> Result<&mut Backlog<Calc>> {
-        weir_expr::functions::set_watermark(self.watermark_ms);
-        let closed = || Error::Internal("a calc was not opened".to_owned());
-        self.backlog.as_mut().ok_or_else(closed)
-    }
-}
-
-impl Operator for CalcOperator {
-    fn open(&mut self, context: OpenContext, _: &mut dyn KeyedState) -> Result<()> {
-        let Some(input) = context.input_schemas.first() else {
-            return Err(Error::Internal("a calc without an input".to_owned()));
+        let Some(backlog) = &mut self.0 else {
+            return out.emit(batch);
         };
-        let calc = Calc::new(
-            &self.spec,
-            input,
-            Arc::clone(&context.output_schema),
-            &context.info,
-        )?;
-        self.backlog = Some(Backlog::new(calc));
-        if let Some(condition) = &self.spec.provisional {
-            self.withheld = Some(Withheld::new(decode(condition, input)?, &context.restored)?);
-        }
-        Ok(())
-    }
-
-    fn process(&mut self, _: usize, mut batch: Batch, context: &mut Context<'_>) -> Result<()> {
-        if let (Some(withheld), Some(backlog)) = (&mut self.withheld, &self.backlog) {
-            weir_expr::functions::set_watermark(self.watermark_ms);
-            batch = withheld.admit(batch, |rows| backlog.producer().apply(rows).map(drop))?;
-            if batch.num_rows() == 0 {
-                return Ok(());
-            }
-        }
-        self.opened()?.push(batch.into(), context.out)
-    }
-
-    fn watermark(&mut self, watermark_ms: i64, _: &mut Context<'_>) -> Result<i64> {
-        if let (Some(withheld), i64::MAX) = (&self.withheld, watermark_ms) {
-            withheld.finish()?;
-        }
-        // The waiting rows came before it. It is repeated when they are emitted.
-        if !self.has_more() {
-            self.watermark_ms = watermark_ms;
-        }
-        Ok(watermark_ms)
-    }
-
-    emit_backlog!(Self::states);
-
-    fn can_sleep(&self) -> bool {
-        true
+        backlog.push(batch, 0, out)?;
+        backlog.emit_all(out)
     }
 }

@@ -7,7 +7,7 @@ use arrow::compute::filter_record_batch;
 use datafusion_physical_expr::PhysicalExpr;
 use weir_common::metric_names::FAILED_RECORDS;
 use weir_dataflow::row_problems::{Bisected, ProblemKind, Reporter, bisect};
-use weir_dataflow::{Error, OperatorInfo, Result};
+use weir_dataflow::{Batch, Error, OperatorInfo, Result};
 use weir_expr::ExprError;
 use weir_expr::eval::evaluate_predicate;
 
@@ -43,6 +43,20 @@ impl FailedRows {
         let Bisected { results, failures } = self.split(rows.num_rows(), evaluate)?;
         self.report(rows, &failures);
         Ok(results)
+    }
+
+    /// As [`Self::isolate`], with one result that `join` makes of those of the parts. Without a dead-letter table, it allocates nothing.
+    pub fn isolate_joined<T>(
+        &self,
+        batch: &Batch,
+        evaluate: impl Fn(&Batch) -> weir_expr::Result<T>,
+        join: impl FnOnce(Vec<T>) -> T,
+    ) -> weir_expr::Result<T> {
+        if !self.diverts_errors() {
+            return evaluate(batch).map_err(|error| self.explained(error));
+        }
+        let part = |rows: Range<usize>| evaluate(&batch.slice(rows.start, rows.len()));
+        self.isolate(batch.data(), part).map(join)
     }
 
     /// As [`Self::isolate`], but the caller reports the failures.

@@ -67,6 +67,7 @@ pub use weir_expr::functions::set_query_time;
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
 
+use backlog::Stateless;
 use state::{Keyed, KeyedOperator, Paging};
 
 /// Builds any operator but those that need a connector: [`source::SourceOperator`], [`sink::SinkOperator`] and [`lookup_join::LookupJoinOperator`].
@@ -130,15 +131,15 @@ fn create_keyed(operator: &v1::Operator) -> Option<Result<Box<dyn Operator>>> {
 
 fn create_stateless(operator: &v1::Operator) -> Result<Box<dyn Operator>> {
     match &operator.kind {
-        Some(Kind::Calc(spec)) => Ok(Box::new(calc::CalcOperator::new(spec.clone()))),
-        Some(Kind::WindowAssign(spec)) => {
-            Ok(Box::new(window_assign::WindowAssignOperator::new(spec)?))
-        }
+        Some(Kind::Calc(spec)) => Ok(Box::new(Stateless::<calc::Calc>::new(spec.clone()))),
+        Some(Kind::WindowAssign(spec)) => Ok(Box::new(Stateless::<window_assign::Assigner>::new(
+            spec.clone(),
+        ))),
         Some(Kind::ChangelogConversion(spec)) => Ok(Box::new(
             changelog_conversion::ChangelogConversionOperator::new(spec)?,
         )),
         Some(Kind::Conform(spec)) => Ok(Box::new(conform::Conform::new(spec)?)),
-        Some(Kind::Unnest(spec)) => Ok(Box::new(unnest::UnnestOperator::new(spec))),
+        Some(Kind::Unnest(spec)) => Ok(Box::new(Stateless::<unnest::Unnest>::new(spec.clone()))),
         Some(Kind::Source(_) | Kind::Sink(_) | Kind::LookupJoin(_)) => Err(Error::Internal(
             format!("operator '{}' needs a connector", operator.name),
         )),

@@ -94,6 +94,9 @@ pub struct RowsRead {
     pub bytes: u64,
 }
 
+/// Rows with their computed columns, and their watermarks. `None` if all are dead letters.
+type Computed = Option<(Batch, Option<ArrayRef>)>;
+
 impl SourceOperator {
     /// Wraps an opened reader.
     pub fn new(spec: v1::Source, reader: Box<dyn SourceReader>) -> Self {
@@ -240,10 +243,8 @@ impl SourceOperator {
         }
     }
 
-    /// The rows with their computed columns, and their watermarks. `None` if all are dead letters.
-    fn compute(&self, batch: &Batch) -> Result<Option<(Batch, Option<ArrayRef>)>> {
-        let parts = self.failed.isolate(batch.data(), |range| {
-            let read = batch.slice(range.start, range.len());
+    fn compute(&self, batch: &Batch) -> Result<Computed> {
+        let compute = |read: &Batch| {
             let rows = match &self.projector {
                 Some(projector) => projector.apply(read.data())?,
                 None => read.data().clone(),
@@ -252,13 +253,22 @@ impl SourceOperator {
                 .watermark_expr
                 .as_ref()
                 .map(|expr| weir_expr::eval::evaluate(expr.as_ref(), &rows));
-            Ok((read.with_data(rows), watermarks.transpose()?))
-        })?;
+            let watermarks = watermarks.transpose()?;
+            Ok(read.with_data(rows).map(|rows| Some((rows, watermarks))))
+        };
+        self.failed
+            .isolate_joined(batch, compute, Self::join_parts)?
+    }
+
+    fn join_parts(parts: Vec<Result<Computed>>) -> Result<Computed> {
+        let parts: Vec<_> = parts
+            .into_iter()
+            .filter_map(Result::transpose)
+            .collect::<Result<_>>()?;
         if parts.is_empty() {
             return Ok(None);
         }
         let (batches, watermarks): (Vec<_>, Vec<_>) = parts.into_iter().unzip();
-        let batches: Vec<Batch> = batches.into_iter().collect::<Result<_>>()?;
         let watermarks: Vec<&dyn Array> = watermarks.iter().flatten().map(AsRef::as_ref).collect();
         let watermarks = (!watermarks.is_empty()).then(|| arrow::compute::concat(&watermarks));
         Ok(Some((Batch::concat(&batches)?, watermarks.transpose()?)))

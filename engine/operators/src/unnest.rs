@@ -13,13 +13,11 @@ use arrow::compute::{nullif, take};
 use arrow::datatypes::{DataType, Int32Type, SchemaRef};
 use datafusion_physical_expr::PhysicalExpr;
 use weir_dataflow::key::KeyEncoder;
-use weir_dataflow::{
-    Batch, Context, Error, KeyedState, OpenContext, Operator, OperatorStates, Result,
-};
+use weir_dataflow::{Batch, Error, OpenContext, Result};
 use weir_expr::row_bytes;
 use weir_proto::v1;
 
-use crate::backlog::{Backlog, Producer, emit_backlog};
+use crate::backlog::Producer;
 use crate::calc::decode;
 use crate::failed_rows::FailedRows;
 use crate::page::Page;
@@ -29,17 +27,11 @@ const UNKNOWN_NULL_ROW: &str = "UNNEST cannot retract an element that is a NULL 
     earlier, which may have skipped that element; plan the script again, and run a backfill or start without state";
 
 /// See [`v1::Unnest`].
-pub struct UnnestOperator {
-    spec: v1::Unnest,
-    backlog: Option<Backlog<Unnest>>,
-}
-
-struct Unnest {
+pub(crate) struct Unnest {
     spec: v1::Unnest,
     output: SchemaRef,
     condition: Option<Arc<dyn PhysicalExpr>>,
     failed: FailedRows,
-    page: Page,
 }
 
 /// When an input row is followed by a row with NULL for the element.
@@ -62,7 +54,7 @@ enum Collections {
 }
 
 /// A batch and the position of its next output row.
-struct Input {
+pub(crate) struct Input {
     batch: Batch,
     column: ArrayRef,
     collections: Collections,
@@ -170,41 +162,6 @@ fn net_copies(batch: &Batch, column: usize, counts: &Int64Array) -> Result<Int64
 }
 
 impl Unnest {
-    fn input(&self, batch: Batch) -> Result<Input> {
-        let column = batch.data().columns().get(self.spec.collection as usize);
-        let column = column
-            .ok_or_else(|| Error::Config("the collection of UNNEST does not exist".to_owned()))?;
-        let (mut collections, elements) = self.collections(column)?;
-        if let Collections::Copies(counts) = &mut collections
-            && batch.kinds().is_some()
-        {
-            *counts = net_copies(&batch, self.spec.collection as usize, counts)?;
-        }
-        let (sources, null_rows) = fields(elements)?;
-        let columns = batch.data().columns().iter().zip(self.output.fields());
-        let copied = columns.filter(|(_, field)| *field.data_type() != DataType::Null);
-        let copied: Vec<ArrayRef> = copied.map(|(column, _)| Arc::clone(column)).collect();
-        let input = Input {
-            column: Arc::clone(column),
-            collections,
-            row_sizes: row_bytes(&copied, batch.num_rows()),
-            element_sizes: row_bytes(&sources, sources.first().map_or(0, |it| it.len())),
-            sources,
-            batch,
-            row: 0,
-            element: 0,
-            copies: 0,
-            number: 0,
-            has_element: false,
-            has_match: false,
-        };
-        let null_rows = null_rows.filter(|_| !self.spec.retracts_null_rows);
-        if null_rows.is_some_and(|nulls| input.retracts_any(&nulls)) {
-            return Err(Error::Expression(UNKNOWN_NULL_ROW.to_owned()));
-        }
-        Ok(input)
-    }
-
     fn collections(&self, column: &ArrayRef) -> Result<(Collections, Vec<ArrayRef>)> {
         match column.data_type() {
             DataType::List(_) => {
@@ -285,10 +242,57 @@ impl Unnest {
 }
 
 impl Producer for Unnest {
+    type Spec = v1::Unnest;
     type Input = Input;
 
-    fn next_part(&self, input: &mut Input) -> Result<(Option<Batch>, bool)> {
-        let (mut elements, mut page) = (Elements::default(), self.page);
+    fn open(spec: &Self::Spec, context: &OpenContext) -> Result<Self> {
+        let condition = spec.condition.as_ref();
+        let condition = condition.map(|condition| decode(condition, &context.output_schema));
+        Ok(Self {
+            spec: spec.clone(),
+            condition: condition.transpose()?,
+            failed: FailedRows::new(&context.info),
+            output: context.output_schema.clone(),
+        })
+    }
+
+    fn input(&mut self, batch: Batch, _: i64) -> Result<Input> {
+        let column = batch.data().columns().get(self.spec.collection as usize);
+        let column = column
+            .ok_or_else(|| Error::Config("the collection of UNNEST does not exist".to_owned()))?;
+        let (mut collections, elements) = self.collections(column)?;
+        if let Collections::Copies(counts) = &mut collections
+            && batch.kinds().is_some()
+        {
+            *counts = net_copies(&batch, self.spec.collection as usize, counts)?;
+        }
+        let (sources, null_rows) = fields(elements)?;
+        let columns = batch.data().columns().iter().zip(self.output.fields());
+        let copied = columns.filter(|(_, field)| *field.data_type() != DataType::Null);
+        let copied: Vec<ArrayRef> = copied.map(|(column, _)| Arc::clone(column)).collect();
+        let input = Input {
+            column: Arc::clone(column),
+            collections,
+            row_sizes: row_bytes(&copied, batch.num_rows()),
+            element_sizes: row_bytes(&sources, sources.first().map_or(0, |it| it.len())),
+            sources,
+            batch,
+            row: 0,
+            element: 0,
+            copies: 0,
+            number: 0,
+            has_element: false,
+            has_match: false,
+        };
+        let null_rows = null_rows.filter(|_| !self.spec.retracts_null_rows);
+        if null_rows.is_some_and(|nulls| input.retracts_any(&nulls)) {
+            return Err(Error::Expression(UNKNOWN_NULL_ROW.to_owned()));
+        }
+        Ok(input)
+    }
+
+    fn next_part(&self, input: &mut Input, mut page: Page) -> Result<(Option<Batch>, bool)> {
+        let mut elements = Elements::default();
         let rows = input.batch.num_rows();
         let padding = match (self.spec.outer, &self.condition) {
             (false, _) => Padding::Never,
@@ -310,21 +314,6 @@ impl Producer for Unnest {
     }
 }
 
-impl UnnestOperator {
-    /// For an ARRAY, MAP, MULTISET or BIGINT column.
-    pub fn new(spec: &v1::Unnest) -> Self {
-        Self {
-            spec: spec.clone(),
-            backlog: None,
-        }
-    }
-
-    fn opened(&mut self) -> Result<&mut Backlog<Unnest>> {
-        let closed = || Error::Internal("UNNEST was not opened".to_owned());
-        self.backlog.as_mut().ok_or_else(closed)
-    }
-}
-
 /// The fields of elements that are rows, and which of those are NULL, as their fields then are. Other elements stay as they are.
 fn fields(elements: Vec<ArrayRef>) -> Result<(Vec<ArrayRef>, Option<NullBuffer>)> {
     if let [only] = elements.as_slice()
@@ -342,32 +331,6 @@ fn fields(elements: Vec<ArrayRef>) -> Result<(Vec<ArrayRef>, Option<NullBuffer>)
         return Ok((fields.collect::<Result<_>>()?, Some(nulls.clone())));
     }
     Ok((elements, None))
-}
-
-impl Operator for UnnestOperator {
-    fn open(&mut self, context: OpenContext, _: &mut dyn KeyedState) -> Result<()> {
-        let condition = self.spec.condition.as_ref();
-        let condition = condition.map(|condition| decode(condition, &context.output_schema));
-        self.backlog = Some(Backlog::new(Unnest {
-            spec: self.spec.clone(),
-            condition: condition.transpose()?,
-            failed: FailedRows::new(&context.info),
-            page: Page::new(context.memory_bytes),
-            output: context.output_schema,
-        }));
-        Ok(())
-    }
-
-    fn process(&mut self, _: usize, batch: Batch, context: &mut Context<'_>) -> Result<()> {
-        let backlog = self.opened()?;
-        backlog.push(backlog.producer().input(batch)?, context.out)
-    }
-
-    emit_backlog!(|_| OperatorStates::default());
-
-    fn can_sleep(&self) -> bool {
-        true
-    }
 }
 
 #[cfg(test)]

@@ -5,76 +5,31 @@ use std::ops::Range;
 
 use arrow::array::{Array, RecordBatch, TimestampMillisecondArray, UInt32Array};
 use arrow::datatypes::SchemaRef;
-use weir_dataflow::{
-    Batch, Context, Error, KeyedState, OpenContext, Operator, OperatorStates, Result,
-};
+use weir_dataflow::{Batch, Error, OpenContext, Result};
 use weir_proto::v1;
 
-use crate::backlog::{Backlog, Producer, emit_backlog};
+use crate::backlog::Producer;
 use crate::late::LateRows;
 use crate::page::Page;
 use crate::window::{WindowClock, millis, window_start};
 use crate::window_aggregate::emit::times_of;
 
 /// TUMBLE, HOP and CUMULATE in event time or processing time.
-pub struct WindowAssignOperator {
-    spec: v1::WindowSpec,
-    clock: WindowClock,
-    backlog: Option<Backlog<Assigner>>,
-    late: LateRows,
-}
-
-struct Assigner {
+pub(crate) struct Assigner {
     spec: v1::WindowSpec,
     clock: WindowClock,
     output: SchemaRef,
-    page: Page,
+    late: LateRows,
 }
 
 /// A batch and the position of its next copy.
-struct Input {
+pub(crate) struct Input {
     batch: Batch,
     times: TimestampMillisecondArray,
     sizes: Vec<usize>,
     row: usize,
     /// The copies of that row so far.
     copies: i64,
-}
-
-impl WindowAssignOperator {
-    /// # Errors
-    /// On a window that can't be assigned row by row, or sizes that make no window.
-    pub fn new(spec: &v1::WindowAssign) -> Result<Self> {
-        let window = spec
-            .window
-            .ok_or_else(|| Error::Config("a window assigner without a window".to_owned()))?;
-        let assignable = matches!(
-            window.kind(),
-            v1::WindowKind::Tumble | v1::WindowKind::Hop | v1::WindowKind::Cumulate
-        );
-        if !assignable {
-            return Err(Error::Config(
-                "only TUMBLE, HOP and CUMULATE are assigned row by row".to_owned(),
-            ));
-        }
-        if window.size_ms <= 0 || (window.kind() != v1::WindowKind::Tumble && window.slide_ms <= 0)
-        {
-            return Err(Error::Config(
-                "a window's size and slide must be positive".to_owned(),
-            ));
-        }
-        Ok(Self {
-            spec: window,
-            clock: WindowClock::new(&spec.time_zone)?,
-            backlog: None,
-            late: LateRows::default(),
-        })
-    }
-
-    fn opened(&mut self) -> Result<&mut Backlog<Assigner>> {
-        let closed = || Error::Internal("the window assigner was not opened".to_owned());
-        self.backlog.as_mut().ok_or_else(closed)
-    }
 }
 
 impl Assigner {
@@ -97,10 +52,60 @@ impl Assigner {
 }
 
 impl Producer for Assigner {
+    type Spec = v1::WindowAssign;
     type Input = Input;
 
-    fn next_part(&self, input: &mut Input) -> Result<(Option<Batch>, bool)> {
-        let (mut page, slides) = (self.page, self.spec.kind() == v1::WindowKind::Hop);
+    fn open(spec: &Self::Spec, context: &OpenContext) -> Result<Self> {
+        let window = spec
+            .window
+            .ok_or_else(|| Error::Config("a window assigner without a window".to_owned()))?;
+        let assignable = matches!(
+            window.kind(),
+            v1::WindowKind::Tumble | v1::WindowKind::Hop | v1::WindowKind::Cumulate
+        );
+        if !assignable {
+            return Err(Error::Config(
+                "only TUMBLE, HOP and CUMULATE are assigned row by row".to_owned(),
+            ));
+        }
+        if window.size_ms <= 0 || (window.kind() != v1::WindowKind::Tumble && window.slide_ms <= 0)
+        {
+            return Err(Error::Config(
+                "a window's size and slide must be positive".to_owned(),
+            ));
+        }
+        Ok(Self {
+            spec: window,
+            clock: WindowClock::new(&spec.time_zone)?,
+            output: context.output_schema.clone(),
+            late: LateRows::new(&context.info),
+        })
+    }
+
+    fn input(&mut self, batch: Batch, now_ms: i64) -> Result<Input> {
+        let column = batch.data().columns().get(self.spec.time_column as usize);
+        let times = match self.spec.processing_time {
+            true => TimestampMillisecondArray::from_value(now_ms, batch.num_rows()),
+            false => millis(column.ok_or_else(|| {
+                Error::Config("the window's time column does not exist".to_owned())
+            })?)?,
+        };
+        if times.null_count() > 0 && !self.spec.skips_null_times {
+            let timeless = Vec::from_iter((0..times.len()).filter(|row| times.is_null(*row)));
+            self.late.without_time(batch.data(), &timeless);
+        }
+        let sizes = weir_expr::row_bytes(batch.data().columns(), batch.num_rows());
+        Ok(Input {
+            batch,
+            times,
+            sizes,
+            row: 0,
+            copies: 0,
+        })
+    }
+
+    fn next_part(&self, input: &mut Input, mut page: Page) -> Result<(Option<Batch>, bool)> {
+        let slides = self.spec.kind() == v1::WindowKind::Hop;
         let (mut rows, mut starts, mut ends) = (Vec::new(), Vec::new(), Vec::new());
         while input.row < input.times.len() {
             let (first, count) = if input.times.is_valid(input.row) {
@@ -137,53 +142,9 @@ impl Producer for Assigner {
     fn describe(&self) -> &str {
         "a window function"
     }
-}
 
-impl Operator for WindowAssignOperator {
-    fn open(&mut self, context: OpenContext, _: &mut dyn KeyedState) -> Result<()> {
-        self.late = LateRows::new(&context.info);
-        self.backlog = Some(Backlog::new(Assigner {
-            spec: self.spec,
-            clock: self.clock,
-            page: Page::new(context.memory_bytes),
-            output: context.output_schema,
-        }));
-        Ok(())
-    }
-
-    fn process(&mut self, _: usize, batch: Batch, context: &mut Context<'_>) -> Result<()> {
-        let column = batch.data().columns().get(self.spec.time_column as usize);
-        let times = match self.spec.processing_time {
-            true => TimestampMillisecondArray::from_value(context.now_ms, batch.num_rows()),
-            false => millis(column.ok_or_else(|| {
-                Error::Config("the window's time column does not exist".to_owned())
-            })?)?,
-        };
-        if times.null_count() > 0 && !self.spec.skips_null_times {
-            let timeless = Vec::from_iter((0..times.len()).filter(|row| times.is_null(*row)));
-            self.late.without_time(batch.data(), &timeless);
-        }
-        let sizes = weir_expr::row_bytes(batch.data().columns(), batch.num_rows());
-        self.opened()?.push(
-            Input {
-                batch,
-                times,
-                sizes,
-                row: 0,
-                copies: 0,
-            },
-            context.out,
-        )
-    }
-
-    emit_backlog!(|_| OperatorStates::default());
-
-    fn watermark(&mut self, watermark_ms: i64, _: &mut Context<'_>) -> Result<i64> {
+    fn watermark(&mut self, watermark_ms: i64) -> Result<i64> {
         Ok(self.clock.output_watermark(watermark_ms))
-    }
-
-    fn can_sleep(&self) -> bool {
-        true
     }
 }
 

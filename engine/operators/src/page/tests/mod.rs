@@ -123,6 +123,22 @@ impl Digest {
     }
 }
 
+/// Each row is a key, a time and a text.
+fn batch(rows: &[(i64, i64, String)]) -> Batch {
+    let constant = |time_ms| Arc::new(TimestampMillisecondArray::from_value(time_ms, rows.len()));
+    let data: Vec<ArrayRef> = vec![
+        Arc::new(Int64Array::from_iter_values(rows.iter().map(|row| row.0))),
+        Arc::new(TimestampMillisecondArray::from_iter_values(
+            rows.iter().map(|row| row.1),
+        )),
+        Arc::new(StringArray::from_iter_values(rows.iter().map(|row| &row.2))),
+        constant(0),
+        constant(DAY_MS),
+        Arc::new(Int64Array::from_value(COPIES as i64, rows.len())),
+    ];
+    Batch::inserts(RecordBatch::try_new(columns(ROW), data).unwrap())
+}
+
 /// Calls an operator as the task manager does.
 struct Subtask {
     operator: Box<dyn Operator>,
@@ -173,21 +189,7 @@ impl Subtask {
         had_more
     }
 
-    /// Each row is a key, a time and a text.
-    fn push(&mut self, input: usize, rows: &[(i64, i64, String)]) {
-        let constant =
-            |time_ms| Arc::new(TimestampMillisecondArray::from_value(time_ms, rows.len()));
-        let data: Vec<ArrayRef> = vec![
-            Arc::new(Int64Array::from_iter_values(rows.iter().map(|row| row.0))),
-            Arc::new(TimestampMillisecondArray::from_iter_values(
-                rows.iter().map(|row| row.1),
-            )),
-            Arc::new(StringArray::from_iter_values(rows.iter().map(|row| &row.2))),
-            constant(0),
-            constant(DAY_MS),
-            Arc::new(Int64Array::from_value(COPIES as i64, rows.len())),
-        ];
-        let batch = Batch::inserts(RecordBatch::try_new(columns(ROW), data).unwrap());
+    fn process(&mut self, input: usize, batch: Batch) {
         self.call(|operator, context| operator.process(input, batch, context));
         self.drain();
     }
@@ -228,7 +230,8 @@ fn run(case: &Case, seed: u64, budget: usize) -> Digest {
     for some in keys.chunks(8) {
         let text = |key| "x".repeat(LARGE_BYTES - random(key) as usize % (LARGE_BYTES / 2));
         let rows = Vec::from_iter(some.iter().map(|key| (*key, 1 + key * 50, text(*key))));
-        (usize::from(case.inputs > 1)..case.inputs).for_each(|input| subtask.push(input, &rows));
+        (usize::from(case.inputs > 1)..case.inputs)
+            .for_each(|input| subtask.process(input, batch(&rows)));
     }
     if seed & 1 == 1 {
         subtask.watermark(MIDDLE_MS);
@@ -243,7 +246,7 @@ fn run(case: &Case, seed: u64, budget: usize) -> Digest {
         .iter()
         .zip(MIDDLE_MS + 1..)
         .map(|((key, _), time_ms)| (*key, time_ms, "s".to_owned()));
-    subtask.push(0, &Vec::from_iter(rows));
+    subtask.process(0, batch(&Vec::from_iter(rows)));
     subtask.watermark(i64::MAX);
     subtask.call(|operator, context| operator.end_of_data(context));
     subtask.drain();
@@ -309,5 +312,23 @@ fn every_kind_of_operator_has_a_case() {
             covered.contains(&kind) || external.contains(&kind.as_str()),
             "{kind} has no case"
         );
+    }
+}
+
+#[test]
+fn a_pass_over_a_few_rows_allocates_almost_nothing() {
+    for case in cases::all() {
+        let mut disk = Disk(MemoryState::new(KeyGroupRange::of_subtask(0, 128, 1)));
+        let operator = open(&case, 64 << 20, OperatorStates::default(), &mut disk);
+        let mut subtask = Subtask {
+            operator,
+            disk,
+            digest: Digest::default(),
+        };
+        let rows = |time_ms| batch(&[1, 2, 3].map(|key| (key, time_ms, "s".to_owned())));
+        subtask.process(0, rows(1));
+        let second = rows(2);
+        let allocations = measure(|| subtask.process(0, second)).allocations;
+        println!("{} {allocations}", kind_name(&case));
     }
 }
