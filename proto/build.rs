@@ -24,6 +24,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .bytes(".weir.v1.PendingOutput")
         .boxed(".weir.v1.JobGraph.replay")
         .boxed(".weir.v1.JobGraph.java")
+        .boxed(".weir.v1.JobGraph.ledger")
         .boxed(".weir.v1.Source.jar")
         .boxed(".weir.v1.Source.resumed_positions")
         .boxed(".weir.v1.Sink.jar")

@@ -29,7 +29,7 @@ pub enum Rule {
     StartPosition,
     /// It lets a job continue after an error. Enabling the first one is harmless, because such an error would have failed the job.
     Tolerance,
-    /// A time to live. Adding one is harmless, because no state has expired yet.
+    /// A time to live. No change is harmless: state has expired that would have stayed, or will expire.
     Retention,
     /// It decides which rows are late, so it is harmless unless an operator waits for the watermark.
     Watermark,

@@ -37,7 +37,7 @@ settings! {
     IDLE_TIMEOUT: Duration = "table.exec.source.idle-timeout" {
         kind: Kind::Duration,
         default: Value("0"),
-        impact: Operational,
+        impact: Results(Compared),
         description: "Excludes a split from the watermark after this long [without records](../sql/windows.md#idle-sources); 0 means \
             never.",
     }
