@@ -1,21 +1,15 @@
-//! A random edit by backfill at a random point of the input. The sink must end with the new query's result.
+//! The job graphs of a backfill.
 
 use std::sync::LazyLock;
 
-use rand::rngs::SmallRng;
-use rand::{RngExt, SeedableRng};
 use weir_connectors::CONNECTORS;
-use weir_edits::backfill::{Backfill, BackfillError, Request};
-use weir_edits::ledger::History;
+use weir_edits::backfill::{Backfill, Request, contents_after_edit};
+use weir_edits::ledger::{History, Start};
+use weir_edits::{Edit, judge};
+use weir_proto::v1::edit_verdict::Kind as Verdict;
 use weir_proto::v1::{self, JobGraph};
 
-use super::edit::Edit;
-use super::failure::Failure;
-use super::job::{Job, Snapshot};
-use super::keyed_sinks::{deliver, pipeline};
-use super::sink::{NOW_MS, Pipeline, Table};
-use super::tables::{self, Step};
-use super::{check_first_seeds, check_steps, setup};
+use super::restore::manifest;
 
 static HISTORY: LazyLock<History> = LazyLock::new(|| History::empty(CONNECTORS));
 
@@ -25,7 +19,7 @@ pub fn request<'a>(previous: &'a JobGraph, new: &'a JobGraph) -> Request<'a> {
         new,
         history: &HISTORY,
         options: v1::Backfill::default(),
-        contents: v1::SinkContents::Complete,
+        was_drained: false,
         was_interrupted: false,
         connectors: CONNECTORS,
     }
@@ -44,75 +38,36 @@ pub fn checkpoint(graph: &JobGraph) -> v1::Manifest {
     }
 }
 
-/// The graphs of the previous version, of two rounds and of the new version.
-fn graphs(old: JobGraph, new: JobGraph) -> Result<[JobGraph; 4], BackfillError> {
-    let mut request = request(&old, &new);
-    // No state expires during a case.
-    request.options.allow_inexact = Backfill::plan(request).is_err();
-    let backfill = Backfill::plan(request)?;
-    let [first, last] = [1, 2].map(|round| backfill.graph(round, round == 2, &checkpoint(&old)));
-    Ok([old, first?, last?, new])
-}
-
-fn run(
-    [old, new]: [&Pipeline; 2],
-    graphs: &[JobGraph; 4],
-    steps: &[Step],
-    seed: u64,
-) -> weir_dataflow::Result<Table> {
-    let random = &mut SmallRng::seed_from_u64(seed ^ 1);
-    let (before, after) = steps.split_at(tables::boundary(
-        steps,
-        random.random_range(0..=steps.len()),
-    ));
-    let (early, late) = before.split_at(tables::boundary(
-        before,
-        random.random_range(0..=before.len()),
-    ));
-    let (mut table, mut now_ms) = (Table::default(), NOW_MS);
-    let mut read = |graph: &JobGraph, from: Option<&Snapshot>, steps: &[Step]| {
-        let mut job = Job::start(graph, setup(random), from)?;
-        job.tick(now_ms)?;
-        deliver(&mut job, steps, &mut now_ms, random)?;
-        job.begin_snapshot(random)?;
-        weir_dataflow::Result::Ok((job.finish_snapshot()?, job))
-    };
-    table.write(old, &read(&graphs[0], None, before)?.1.results);
-    let (snapshot, job) = read(&graphs[1], None, early)?;
-    assert_eq!(job.results, []);
-    let (snapshot, job) = read(&graphs[2], Some(&snapshot), late)?;
-    table.write(new, &job.results);
-    // A restart after the final checkpoint repeats nothing.
-    let (snapshot, job) = read(&graphs[2], Some(&snapshot), &[])?;
-    assert_eq!(job.results, []);
-    let (_, mut job) = read(&graphs[3], Some(&snapshot), after)?;
-    job.end(random)?;
-    table.write(new, &job.results);
-    Ok(table)
-}
-
-#[test]
-fn a_backfill_makes_every_edit_exact() {
-    check_first_seeds(30, |seed| {
-        let mut random = SmallRng::seed_from_u64(seed);
-        let mut old = pipeline(&mut random);
-        let (edit, new) = Edit::random(&mut random, &mut old);
-        let steps = tables::steps(
-            &mut random,
-            &Vec::from_iter(&old.query.tables() | &new.query.tables()),
-            30,
-        );
-        let about = format!("{edit:?}\n{}\n{}", old.script(), new.script());
-        let graphs = graphs(old.plan()?, new.plan()?)
-            .map_err(|error| Failure::from(error).in_case(&about))?;
-        let check = |steps: &[Step]| {
-            let table = run([&old, &new], &graphs, steps, seed)?;
-            table.compare(
-                &new,
-                &new.query.rows(&tables::contents(steps)),
-                &new.columns,
-            )
+/// The graphs of the first and the last round, if the backfill is accepted as exact. Each of the `earlier` versions was an edit of the one before.
+pub fn exact_rounds(earlier: &[&JobGraph], new: &JobGraph) -> Option<[JobGraph; 2]> {
+    let (mut history, mut state) = (History::empty(CONNECTORS), None);
+    for (version, graph) in (1..).zip(earlier) {
+        let edit = state.clone().map_or_else(Edit::default, |state| {
+            judge(graph, state, false, CONNECTORS).unwrap()
+        });
+        let start = Start {
+            graph,
+            state: state.as_ref(),
+            is_latest: state.is_some(),
         };
-        check_steps(steps, check).map_err(|failure| failure.in_case(about))
-    });
+        let ledgers = history.after_start(
+            start,
+            version,
+            &contents_after_edit(start, &edit, CONNECTORS),
+        );
+        history.ledger = ledgers.unwrap().1;
+        state = Some(manifest(graph));
+    }
+    let old = earlier.last()?;
+    let backfill = Backfill::plan(Request {
+        history: &history,
+        ..request(old, new)
+    })
+    .ok()?;
+    let graph = |round| {
+        backfill
+            .graph(round, round == 2, &checkpoint(old), history.ledger.clone())
+            .unwrap()
+    };
+    (backfill.verdict().kind() == Verdict::Exact).then(|| [1, 2].map(graph))
 }

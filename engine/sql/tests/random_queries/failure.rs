@@ -7,9 +7,9 @@ pub enum Failure {
     #[error("the script gives no job: {0:?}")]
     NoJob(Option<Box<weir_sql::StatementResult>>),
     #[error(transparent)]
-    Backfill(#[from] weir_edits::backfill::BackfillError),
-    #[error(transparent)]
     Job(#[from] weir_dataflow::Error),
+    #[error("the accepted edit does not start: {0}")]
+    Start(weir_dataflow::Error),
     #[error("it panics")]
     Panic,
     #[error("the edit should be exact")]

@@ -12,8 +12,11 @@ use weir_common::key_group::{key_group_of_hash, subtask_of};
 use weir_dataflow::key::KeyEncoder;
 use weir_dataflow::schema::decode_schema;
 use weir_dataflow::testing::{Harness, HarnessSnapshot, open_context};
-use weir_dataflow::{Batch, Element, OperatorStates, Result, RowKind, SourceEvent, SourceReader};
+use weir_dataflow::{
+    Batch, Element, LookupTable, OperatorStates, Result, RowKind, SourceEvent, SourceReader,
+};
 use weir_layout::input_schemas;
+use weir_operators::lookup_join::LookupJoinOperator;
 use weir_operators::source::{SourceOperator, SourceStatus};
 use weir_proto::v1::{self, Partitioning, operator::Kind};
 
@@ -30,6 +33,9 @@ pub struct Setup {
     /// Of each operator: little makes it write its working set and read it back.
     pub memory_bytes: usize,
 }
+
+/// Opens the table of a lookup join, which must answer at once.
+pub type Lookups<'a> = &'a dyn Fn(&v1::LookupJoin) -> Result<Arc<dyn LookupTable>>;
 
 type Events = Arc<Mutex<VecDeque<SourceEvent>>>;
 
@@ -52,10 +58,9 @@ impl SourceReader for Reader {
 
 struct Source {
     uid: String,
-    table: String,
+    spec: v1::Source,
     operator: SourceOperator,
     events: Events,
-    schema: arrow::datatypes::SchemaRef,
 }
 
 struct Subtask {
@@ -86,6 +91,15 @@ pub struct Job {
 impl Job {
     /// Starts a graph, afresh or from a snapshot.
     pub fn start(graph: &v1::JobGraph, setup: Setup, from: Option<&Snapshot>) -> Result<Self> {
+        Self::start_with(graph, setup, from, &|_| panic!("the job has a lookup join"))
+    }
+
+    pub fn start_with(
+        graph: &v1::JobGraph,
+        setup: Setup,
+        from: Option<&Snapshot>,
+        lookups: Lookups<'_>,
+    ) -> Result<Self> {
         let mut graph = graph.clone();
         for vertex in &mut graph.vertices {
             if !vertex.fixed_parallelism {
@@ -110,7 +124,8 @@ impl Job {
         }
         job.connect();
         for vertex in &job.graph.vertices {
-            let subtasks = (0..vertex.parallelism).map(|at| job.open(vertex, at, setup, from));
+            let subtasks =
+                (0..vertex.parallelism).map(|at| job.open(vertex, at, setup, from, lookups));
             let subtasks = subtasks.collect::<Result<Vec<_>>>()?;
             job.subtasks.push(subtasks);
         }
@@ -128,7 +143,7 @@ impl Job {
     fn has_split(&self, vertex: usize, at: usize) -> bool {
         let subtasks = &self.subtasks[vertex];
         let source = subtasks[at].source.as_ref();
-        source.is_some_and(|source| source.table.len() % subtasks.len() == at)
+        source.is_some_and(|source| source.spec.table.len() % subtasks.len() == at)
     }
 
     fn connect(&mut self) {
@@ -156,6 +171,7 @@ impl Job {
         at: u32,
         setup: Setup,
         from: Option<&Snapshot>,
+        lookups: Lookups<'_>,
     ) -> Result<Subtask> {
         let into = |channel: &Channel| {
             let edge = &self.graph.edges[channel.edge];
@@ -189,14 +205,18 @@ impl Job {
                 source.open(&context)?;
                 subtask.source = Some(Source {
                     uid: operator.uid.clone(),
-                    table: spec.table.clone(),
+                    spec: spec.clone(),
                     operator: source,
                     events,
-                    schema: decode_schema(&spec.read_schema)?,
                 });
                 continue;
             }
-            let opened = weir_operators::create(operator)?;
+            let opened = match &operator.kind {
+                Some(Kind::LookupJoin(join)) => {
+                    Box::new(LookupJoinOperator::new(join.clone(), lookups(join)?)?)
+                }
+                _ => weir_operators::create(operator)?,
+            };
             let harness = match from.and_then(|snapshot| snapshot.get(&operator.uid)) {
                 Some(snapshot) => {
                     context.clock = Clock::manual(snapshot.taken_ms);
@@ -211,14 +231,18 @@ impl Job {
 
     /// Rows for the sources of their tables.
     pub fn read(&mut self, steps: &[Step], random: &mut SmallRng) -> Result<()> {
-        self.read_with(steps, |_| true, random)
+        let batch = |_: &str, source: &v1::Source| {
+            let rows = Vec::from_iter(steps.iter().filter(|step| step.table == source.table));
+            let schema = decode_schema(&source.read_schema)?;
+            Ok((!rows.is_empty()).then(|| tables::batch(&schema, &rows)))
+        };
+        self.read_batches(batch, random)
     }
 
-    /// Only the sources whose UIDs are `wanted` read the rows.
-    pub fn read_with(
+    /// Each source reads what `batch` gives for its UID and its table.
+    pub fn read_batches(
         &mut self,
-        steps: &[Step],
-        wanted: impl Fn(&str) -> bool,
+        batch: impl Fn(&str, &v1::Source) -> Result<Option<Batch>>,
         random: &mut SmallRng,
     ) -> Result<()> {
         for vertex in 0..self.subtasks.len() {
@@ -227,12 +251,9 @@ impl Job {
                 let Some(source) = &self.subtasks[vertex][at].source else {
                     continue;
                 };
-                let rows: Vec<&Step> = steps
-                    .iter()
-                    .filter(|step| step.table == source.table && wanted(&source.uid))
-                    .collect();
-                if self.has_split(vertex, at) && !rows.is_empty() {
-                    let batch = tables::batch(&source.schema, &rows);
+                if self.has_split(vertex, at)
+                    && let Some(batch) = batch(&source.uid, &source.spec)?
+                {
                     let event = SourceEvent::Batch { split: 0, batch };
                     source.events.lock().unwrap().push_back(event);
                 }
@@ -320,7 +341,12 @@ impl Job {
                         here.map(|(row, _)| row as u32),
                     ))?
                 }
-                None if channel.to == 0 || edge.partitioning() == Partitioning::Forward => {
+                None if channel.to == 0
+                    || matches!(
+                        edge.partitioning(),
+                        Partitioning::Forward | Partitioning::Broadcast
+                    ) =>
+                {
                     batch.clone()
                 }
                 None => continue,

@@ -69,7 +69,7 @@ fn captured_query(random: &mut SmallRng) -> Query {
 }
 
 /// The key of its sink may or may not be unique in the result.
-pub fn pipeline(random: &mut SmallRng) -> Pipeline {
+fn pipeline(random: &mut SmallRng) -> Pipeline {
     let is_captured = random.random_range(0..3) == 0;
     let depth = random.random_range(1..3);
     let query = if is_captured {
@@ -106,16 +106,14 @@ pub fn pipeline(random: &mut SmallRng) -> Pipeline {
             ""
         }
         .to_owned(),
-        ddl: tables::DDL.to_owned(),
         query,
         columns,
         key,
-        alias: 'c',
     }
 }
 
 /// Reads the steps in deliveries of random sizes, a minute apart.
-pub fn deliver(
+fn deliver(
     job: &mut Job,
     steps: &[Step],
     now_ms: &mut i64,
@@ -153,11 +151,7 @@ fn a_keyed_sink_ends_with_the_result_of_its_query() {
         let check = |steps: &[Step]| {
             let mut table = Table::default();
             table.write(&pipeline, &run(steps)?);
-            table.compare(
-                &pipeline,
-                &pipeline.query.rows(&tables::contents(steps)),
-                &pipeline.columns,
-            )
+            table.compare(&pipeline, &pipeline.query.rows(&tables::contents(steps)))
         };
         check_steps(steps, check).map_err(|failure| failure.in_case(pipeline.script()))
     });

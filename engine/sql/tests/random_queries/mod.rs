@@ -8,14 +8,13 @@ mod backfill_plans;
 mod backfills;
 mod call_verdicts;
 mod declared;
-mod edit;
-mod edits;
 mod expr;
 mod failure;
 mod identity_verdicts;
 mod job;
 mod keyed_sinks;
 mod model;
+mod mutations;
 mod parameter_verdicts;
 mod query;
 mod restore;
@@ -42,7 +41,7 @@ use query::Query;
 use tables::Step;
 use value::Row;
 
-/// After so many the test ends.
+/// After so many the test ends, unless `WEIR_RANDOM_FAILURES` gives another number.
 const FAILURES: usize = 3;
 
 struct Case {
@@ -191,12 +190,14 @@ fn setup(random: &mut SmallRng) -> Setup {
 fn check_first_seeds(cases: u64, check: impl Fn(u64) -> Result<(), Failure> + Sync) {
     let seeds = Mutex::new(random_seeds(cases));
     let failures = Mutex::new(Vec::new());
+    let most = std::env::var("WEIR_RANDOM_FAILURES").map_or(FAILURES, |most| most.parse().unwrap());
     let work = || {
-        while failures.lock().unwrap().len() < FAILURES {
+        while failures.lock().unwrap().len() < most {
             let Some(seed) = seeds.lock().unwrap().next() else {
                 return;
             };
-            if let Err(failure) = check(seed) {
+            let checked = catch_unwind(AssertUnwindSafe(|| check(seed)));
+            if let Err(failure) = checked.unwrap_or(Err(Failure::Panic)) {
                 let mut failures = failures.lock().unwrap();
                 failures.push(format!("WEIR_RANDOM_SEED={seed}\n{failure}"));
             }

@@ -8,6 +8,7 @@ use weir_sql::StatementResult;
 
 use super::failure::Failure;
 use super::query::Query;
+use super::tables::DDL;
 use super::value::{Row, Type, Value};
 use super::{execute, session};
 
@@ -18,13 +19,10 @@ pub const NOW_MS: i64 = 1_800_000_000_000;
 #[derive(Debug, Clone)]
 pub struct Pipeline {
     pub settings: String,
-    pub ddl: String,
     pub query: Query,
     /// The columns of the query that the sink has. Column 3 is named `o3` there.
     pub columns: Vec<usize>,
     pub key: Vec<usize>,
-    /// The first letter of all aliases.
-    pub alias: char,
 }
 
 /// A row of the sink, by the numbers of its columns.
@@ -42,20 +40,11 @@ impl Pipeline {
         let list = |prefix: &str, columns: &[usize]| {
             Vec::from_iter(columns.iter().map(|at| format!("{prefix}{at}"))).join(", ")
         };
-        let mut query = format!(
+        let query = format!(
             "SELECT {} FROM ({}) AS a",
             list("c", &self.columns),
             self.query.sql()
         );
-        for digit in 0..10 {
-            let (table, renamed) = (
-                format!("FROM c{digit}"),
-                format!("FROM {}{digit}", self.alias),
-            );
-            query = query
-                .replace(&format!("c{digit}"), &format!("{}{digit}", self.alias))
-                .replace(&renamed, &table);
-        }
         format!(
             "{}\nCREATE TABLE o ({}PRIMARY KEY ({}) NOT ENFORCED) WITH ('connector' = 'upsert-kafka', 'topic' = 'o', \
              'properties.bootstrap.servers' = 'localhost:1', 'key.format' = 'json', 'value.format' = 'json');\nINSERT INTO o {query};",
@@ -66,7 +55,7 @@ impl Pipeline {
     }
 
     pub fn plan(&self) -> Result<JobGraph, Failure> {
-        match execute(&mut session(&self.ddl), &self.script()) {
+        match execute(&mut session(DDL), &self.script()) {
             Ok(StatementResult::Job(job)) => Ok(job.graph),
             Ok(other) => Err(Failure::NoJob(Some(other.into())).in_case(self.script())),
             Err(failure) => Err(failure.in_case(self.script())),
@@ -96,16 +85,12 @@ impl Table {
         }
     }
 
-    /// The table must have each key of the result, and no other. In `columns`, its row must be one of those with that key.
-    pub fn compare(
-        &self,
-        pipeline: &Pipeline,
-        result: &[Row],
-        columns: &[usize],
-    ) -> Result<(), Failure> {
+    /// The table must have each key of the result, and no other. Its row must be one of those with that key.
+    pub fn compare(&self, pipeline: &Pipeline, result: &[Row]) -> Result<(), Failure> {
         let part = |row: &Stored| {
             Vec::from_iter(
-                columns
+                pipeline
+                    .columns
                     .iter()
                     .map(|column| row.get(column).cloned().unwrap_or(Value::Null)),
             )

@@ -182,19 +182,6 @@ pub fn boundary(steps: &[Step], at: usize) -> usize {
     steps.len().min(at + usize::from(is_torn))
 }
 
-/// Steps that delete every row that can be deleted.
-pub fn deletions(contents: &Contents) -> Vec<Step> {
-    let updating = contents.iter().filter(|(table, _)| **table != EVENTS);
-    let rows = updating.flat_map(|(table, rows)| rows.iter().map(move |row| (*table, row.clone())));
-    rows.map(|(table, row)| Step {
-        table,
-        kind: RowKind::Delete,
-        row,
-        life: usize::MAX,
-    })
-    .collect()
-}
-
 /// Steps of one table as a source reads them: the columns of `schema`.
 pub fn batch(schema: &SchemaRef, steps: &[&Step]) -> Batch {
     let column = |name: &str| -> ArrayRef {

@@ -2,7 +2,8 @@
 
 use arrow::array::{Array, AsArray};
 use arrow::compute::cast;
-use arrow::datatypes::{DataType, Int64Type};
+use arrow::datatypes::{DataType, Float64Type};
+use arrow::util::display::array_value_to_string;
 use weir_dataflow::{Batch, RowKind};
 
 /// A cell. NULL sorts below everything, as in Flink.
@@ -40,31 +41,59 @@ impl Value {
     }
 }
 
-/// The rows of a batch with their kinds.
-pub fn rows(batch: &Batch) -> Vec<(RowKind, Row)> {
-    let mut rows: Vec<_> = (0..batch.num_rows())
-        .map(|row| (batch.kind(row), Row::new()))
-        .collect();
-    for column in batch.data().columns() {
-        if column.data_type().is_integer() {
-            let column = cast(column, &DataType::Int64).unwrap();
-            let column = column.as_primitive::<Int64Type>();
-            for (place, (_, row)) in rows.iter_mut().enumerate() {
-                row.push(match column.is_null(place) {
-                    true => Value::Null,
-                    false => Value::Int(column.value(place)),
-                });
-            }
-        } else {
-            let column = cast(column, &DataType::Utf8).unwrap();
-            let column = column.as_string::<i32>();
-            for (place, (_, row)) in rows.iter_mut().enumerate() {
-                row.push(match column.is_null(place) {
-                    true => Value::Null,
-                    false => Value::Text(column.value(place).to_owned()),
-                });
+/// Equal numbers and times give equal values, whatever their types.
+fn value(column: &dyn Array, row: usize) -> Value {
+    let number = |text: String| text.parse().map_or(Value::Text(text), Value::Int);
+    let all = |array: &dyn Array| Vec::from_iter((0..array.len()).map(|at| value(array, at).sql()));
+    match column.data_type() {
+        _ if column.is_null(row) => Value::Null,
+        DataType::Null => Value::Null,
+        DataType::Float32 | DataType::Float64 => {
+            let wide = cast(&column.slice(row, 1), &DataType::Float64).unwrap();
+            number(wide.as_primitive::<Float64Type>().value(0).to_string())
+        }
+        DataType::List(_) => Value::Text(format!(
+            "[{}]",
+            all(&column.as_list::<i32>().value(row)).join(", ")
+        )),
+        DataType::Map(..) => {
+            let mut entries = all(&column.as_map().value(row));
+            entries.sort();
+            Value::Text(format!("{{{}}}", entries.join(", ")))
+        }
+        DataType::Struct(fields) => {
+            let members = fields.iter().zip(column.as_struct().columns());
+            let members = members.map(|(field, member)| (field.name(), value(member, row)));
+            let members = members.filter(|(_, member)| *member != Value::Null);
+            let mut members =
+                Vec::from_iter(members.map(|(name, member)| format!("{name}: {}", member.sql())));
+            members.sort();
+            Value::Text(format!("({})", members.join(", ")))
+        }
+        data_type => {
+            let text = array_value_to_string(column, row).unwrap();
+            match data_type {
+                DataType::Decimal128(_, 1..) => {
+                    number(text.trim_end_matches('0').trim_end_matches('.').to_owned())
+                }
+                _ if data_type.is_numeric() => number(text),
+                _ => Value::Text(text),
             }
         }
     }
-    rows
+}
+
+/// The rows of a batch with their kinds.
+pub fn rows(batch: &Batch) -> Vec<(RowKind, Row)> {
+    let cells = |row| {
+        batch
+            .data()
+            .columns()
+            .iter()
+            .map(|column| value(column, row))
+            .collect()
+    };
+    (0..batch.num_rows())
+        .map(|row| (batch.kind(row), cells(row)))
+        .collect()
 }
