@@ -106,7 +106,7 @@ impl RocksState {
         (shared, kept): (SharedFiles, Kept),
         unchanged_since: Option<CheckpointId>,
     ) -> Result<Self> {
-        let writer = Writer::of(db, Arc::clone(&options.memory))?;
+        let writer = Writer::of(db, Arc::clone(&options.memory));
         Ok(Self {
             options,
             writer: Some(writer),
@@ -157,7 +157,7 @@ impl RocksState {
         let Some(open) = self.open_snapshot.take() else {
             return Ok(());
         };
-        let Some(writer) = &self.writer else {
+        let Some(writer) = &mut self.writer else {
             self.shared.lock().abort(open.checkpoint);
             open.done_with(Vec::new());
             return Ok(());

@@ -2,6 +2,8 @@
 //! RocksDB checkpoint happen here, so the slot's thread waits for neither, and the checkpoint has exactly what was written
 //! before the mark.
 //!
+//! The thread ends after a checkpoint, and the next write starts another one. A state that fits in memory has none between checkpoints.
+//!
 //! Reads wait for the writes that they have to see, and for no more: what is written behind a barrier is in the operator's memory
 //! anyway.
 //!
@@ -9,6 +11,7 @@
 //! written; every later call gets the error.
 
 use std::collections::VecDeque;
+use std::panic::AssertUnwindSafe;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::SyncSender;
 use std::sync::{Arc, OnceLock};
@@ -62,12 +65,16 @@ struct Queue {
     visible: u64,
     failed: Option<StateError>,
     closed: bool,
+    /// Whether there was a write after the last checkpoint. The thread then stays, so that other writers can flush its memtable.
+    is_dirty: bool,
+    has_thread: bool,
 }
 
 struct Shared {
     queue: Mutex<Queue>,
     changed: Condvar,
     db: OnceLock<Arc<Db>>,
+    blobs: Mutex<BlobCollection>,
     folder: PathBuf,
     memory: Arc<StateMemory>,
 }
@@ -85,52 +92,63 @@ pub(crate) struct Writer {
 impl Writer {
     /// Begins with a database that the thread creates in `folder`.
     pub(crate) fn create(folder: PathBuf, memory: Arc<StateMemory>) -> Result<Self> {
-        let create = {
-            let (folder, memory) = (folder.clone(), Arc::clone(&memory));
-            move || Db::open(&folder, &memory)
-        };
-        Self::start(folder, memory, OnceLock::new(), create)
+        let mut writer = Self::new(folder, memory, OnceLock::new());
+        writer.ensure_thread()?;
+        Ok(writer)
     }
 
     /// Begins with a database that is open.
-    pub(crate) fn of(db: Db, memory: Arc<StateMemory>) -> Result<Self> {
-        let folder = db.folder().to_owned();
-        let db = Arc::new(db);
-        let again = Arc::clone(&db);
-        Self::start(folder, memory, OnceLock::from(db), move || Ok(again))
+    pub(crate) fn of(db: Db, memory: Arc<StateMemory>) -> Self {
+        Self::new(db.folder().to_owned(), memory, OnceLock::from(Arc::new(db)))
     }
 
-    fn start<D: Into<Arc<Db>>>(
-        folder: PathBuf,
-        memory: Arc<StateMemory>,
-        db: OnceLock<Arc<Db>>,
-        open: impl FnOnce() -> Result<D> + Send + 'static,
-    ) -> Result<Self> {
+    fn new(folder: PathBuf, memory: Arc<StateMemory>, db: OnceLock<Arc<Db>>) -> Self {
         let shared = Arc::new(Shared {
             queue: Mutex::default(),
             changed: Condvar::new(),
             db,
+            blobs: Mutex::default(),
             folder,
             memory,
         });
-        let work = Arc::clone(&shared);
-        let thread = std::thread::Builder::new()
-            .name("weir-state".to_owned())
-            .spawn(move || {
-                let run = std::panic::AssertUnwindSafe(|| work.run(|| open().map(Into::into)));
-                if std::panic::catch_unwind(run).is_err() {
-                    work.fail(work.stuck("the writer thread panicked"));
-                }
-            })
-            .map_err(|error| {
-                StateError::local("failed to start the state writer thread", &error)
-            })?;
-        Ok(Self {
+        Self {
             shared,
             enqueued: 0,
             visible: 0,
-            thread: Some(thread),
-        })
+            thread: None,
+        }
+    }
+
+    /// Follows each new command. A failure to start the thread is permanent, like any other.
+    fn ensure_thread(&mut self) -> Result<()> {
+        if std::mem::replace(&mut self.shared.queue.lock().has_thread, true) {
+            self.shared.changed.notify_all();
+            return Ok(());
+        }
+        self.join_thread();
+        let shared = Arc::clone(&self.shared);
+        let run = move || {
+            let served = std::panic::catch_unwind(AssertUnwindSafe(|| shared.serve()));
+            if let Err(error) =
+                served.unwrap_or_else(|_| Err(shared.stuck("the writer thread panicked")))
+            {
+                shared.fail(error);
+            }
+        };
+        let thread = std::thread::Builder::new()
+            .name("weir-state".to_owned())
+            .spawn(run)
+            .map_err(|error| StateError::local("failed to start the state writer thread", &error))
+            .inspect_err(|error| self.shared.fail(error.clone()))?;
+        self.thread = Some(thread);
+        Ok(())
+    }
+
+    fn join_thread(&mut self) {
+        if let Some(thread) = self.thread.take() {
+            // A writer that panicked has told the panic itself.
+            let _ = thread.join();
+        }
     }
 
     /// Hands changes over; waits while too much is under way.
@@ -148,9 +166,10 @@ impl Writer {
         queue.bytes += bytes;
         self.shared.memory.queue(bytes);
         queue.commands.push_back(Command::Write { writes, bytes });
+        queue.is_dirty = true;
+        drop(queue);
         self.enqueued += 1;
-        self.shared.changed.notify_all();
-        Ok(())
+        self.ensure_thread()
     }
 
     /// Reads are to see all writes so far.
@@ -168,14 +187,19 @@ impl Writer {
     }
 
     /// Marks the cut: `to` becomes a RocksDB checkpoint of all writes before this call. `done` is told when it is there.
-    pub(crate) fn checkpoint(&self, to: PathBuf, done: SyncSender<Result<Local>>) -> Result<()> {
+    pub(crate) fn checkpoint(
+        &mut self,
+        to: PathBuf,
+        done: SyncSender<Result<Local>>,
+    ) -> Result<()> {
         let mut queue = self.shared.queue.lock();
         if let Some(error) = &queue.failed {
             return Err(error.clone());
         }
         queue.commands.push_back(Command::Checkpoint { to, done });
-        self.shared.changed.notify_all();
-        Ok(())
+        queue.is_dirty = false;
+        drop(queue);
+        self.ensure_thread()
     }
 
     /// The database, when all writes that reads are to see are in it. Does not wait for checkpoints after the last of them.
@@ -214,32 +238,26 @@ impl Drop for Writer {
             queue.commands.clear();
             self.shared.changed.notify_all();
         }
-        if let Some(thread) = self.thread.take() {
-            // A writer that panicked has told the panic itself.
-            let _ = thread.join();
-        }
+        self.join_thread();
         let left = self.shared.queue.lock().bytes;
         self.shared.memory.written(left);
     }
 }
 
 impl Shared {
-    fn run(&self, open: impl FnOnce() -> Result<Arc<Db>>) {
-        let db = match open() {
-            Ok(db) => self.db.get_or_init(|| db),
-            Err(error) => return self.fail(error),
+    fn serve(&self) -> Result<()> {
+        let db = match self.db.get() {
+            Some(db) => db,
+            None => {
+                let db = Arc::new(Db::open(&self.folder, &self.memory)?);
+                self.db.get_or_init(|| db)
+            }
         };
         // Readers may wait for it.
         drop(self.queue.lock());
         self.changed.notify_all();
-        if let Err(error) = self.serve(db) {
-            self.fail(error);
-        }
-    }
-
-    fn serve(&self, db: &Arc<Db>) -> Result<()> {
         let membership = self.memory.databases.join(db);
-        let mut blobs = BlobCollection::default();
+        let mut blobs = self.blobs.lock();
         let mut held = HeldWrites::new(&self.memory);
         while let Some(command) = self.next(&held) {
             if let Err(error) = blobs.adjust(db) {
@@ -312,7 +330,7 @@ impl Shared {
         }
     }
 
-    /// Waits for the next command without a limit: it ends with the state, which closes the queue.
+    /// Waits for the next command. Returns `None` if the state is closed, or if everything is in a checkpoint.
     fn next(&self, held: &HeldWrites<'_>) -> Option<Command> {
         let deadline = held.since().map(|since| since + HOLD_MAX);
         if deadline.is_none() && self.queue.lock().commands.is_empty() {
@@ -330,6 +348,10 @@ impl Shared {
             }
             if let Some(command) = queue.commands.pop_front() {
                 return Some(command);
+            }
+            if !queue.is_dirty {
+                queue.has_thread = false;
+                return None;
             }
             match deadline {
                 Some(deadline) => _ = self.changed.wait_until(&mut queue, deadline),

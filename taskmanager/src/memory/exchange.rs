@@ -6,8 +6,6 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use weir_dataflow::Element;
-
 /// Of all channels whose consumer is in this process.
 #[derive(Debug)]
 pub struct ExchangeMemory {
@@ -56,6 +54,17 @@ impl ChannelMemory {
         self.all.has_room()
     }
 
+    /// Accounts for `bytes` in the same pool until the result is dropped.
+    pub fn reserve(&self, bytes: usize) -> Self {
+        let reservation = Self::new(Arc::clone(&self.all));
+        reservation.add(bytes);
+        reservation
+    }
+
+    pub fn bytes(&self) -> usize {
+        self.own.load(Ordering::Relaxed)
+    }
+
     /// So many bytes come into the channel.
     pub fn add(&self, bytes: usize) {
         self.own.fetch_add(bytes, Ordering::Relaxed);
@@ -74,24 +83,5 @@ impl Drop for ChannelMemory {
         self.all
             .used
             .fetch_sub(*self.own.get_mut(), Ordering::Relaxed);
-    }
-}
-
-/// An element in a channel, with what it takes: that is counted once, for it takes a look at every column.
-#[derive(Debug)]
-pub struct Parcel {
-    /// What is sent.
-    pub element: Element,
-    /// Of its rows; nothing else counts.
-    pub bytes: usize,
-}
-
-impl From<Element> for Parcel {
-    fn from(element: Element) -> Self {
-        let bytes = match &element {
-            Element::Batch(batch) => batch.data_bytes(),
-            _ => 0,
-        };
-        Self { element, bytes }
     }
 }

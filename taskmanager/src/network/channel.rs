@@ -16,7 +16,8 @@ use tokio::sync::Notify;
 use weir_common::limits::CHANNEL_ELEMENTS;
 use weir_dataflow::{Barrier, Element, SlotWaker};
 
-use crate::memory::exchange::{ChannelMemory, ExchangeMemory, Parcel};
+use crate::memory::exchange::{ChannelMemory, ExchangeMemory};
+use crate::network::parcel::Parcel;
 
 /// A producer that found no room raises this; the consumer wakes it when it made some. The order of the two steps on both sides
 /// (flag, then look again; take, then look at the flag) leaves no gap in which a wake-up gets lost.
@@ -181,7 +182,7 @@ pub fn remote(returned: Arc<Returned>) -> (Sender<Parcel>, ChannelReceiver) {
 impl LocalSender {
     /// Gives the element back if there is no room; the producer's slot is woken when there is. An element for a consumer that is
     /// gone vanishes: the attempt is being torn down.
-    pub fn try_send(&self, element: Element) -> Option<Element> {
+    pub fn try_send<P: Into<Parcel>>(&self, element: P) -> Option<P> {
         if !self.shared.has_room() {
             self.shared.waiting.raise();
             if !self.shared.has_room() {
@@ -193,13 +194,13 @@ impl LocalSender {
     }
 
     /// Sends also when there is no room: a barrier that overtakes, or what stands in front of it.
-    pub fn send_ahead(&self, element: Element) {
-        if let Element::Barrier(barrier) = &element {
+    pub fn send_ahead(&self, element: impl Into<Parcel>) {
+        let parcel: Parcel = element.into();
+        if let Element::Barrier(barrier) = &parcel.element {
             self.announced.announce(barrier);
         }
-        let batches = usize::from(matches!(element, Element::Batch(_)));
+        let batches = usize::from(matches!(parcel.element, Element::Batch(_)));
         self.shared.batches.fetch_add(batches, Ordering::AcqRel);
-        let parcel = Parcel::from(element);
         let bytes = parcel.bytes;
         self.shared.memory.add(bytes);
         self.shared.used.fetch_add(1, Ordering::AcqRel);
@@ -211,6 +212,10 @@ impl LocalSender {
                 self.shared.memory.remove(bytes);
             }
         }
+    }
+
+    pub fn memory(&self) -> &ChannelMemory {
+        &self.shared.memory
     }
 
     /// Batches that the consumer has not begun to process.
@@ -248,7 +253,9 @@ impl ChannelReceiver {
 
     /// The next element, which stays in the channel.
     pub fn peek(&mut self) -> Option<&Parcel> {
-        if self.peeked.is_none() {
+        // Reading an empty queue costs a fence, and a subtask with many channels finds most of them empty.
+        let is_empty = matches!(&self.release, Release::Local { shared, .. } if shared.used.load(Ordering::Acquire) == 0);
+        if self.peeked.is_none() && !is_empty {
             self.peeked = self.queue.try_recv().ok();
         }
         self.peeked.as_ref()
@@ -256,14 +263,19 @@ impl ChannelReceiver {
 
     /// Next element, if there is one. A batch keeps its room until [`Self::release_batch`].
     pub fn take(&mut self) -> Option<Element> {
-        let Parcel { element, bytes } =
-            self.peeked.take().or_else(|| self.queue.try_recv().ok())?;
-        if let Element::Barrier(barrier) = &element {
+        self.take_parcel().map(Parcel::into_element)
+    }
+
+    /// As [`Self::take`], but does not copy the rows yet.
+    pub fn take_parcel(&mut self) -> Option<Parcel> {
+        self.peek()?;
+        let parcel = self.peeked.take()?;
+        if let Element::Barrier(barrier) = &parcel.element {
             self.taken += u64::from(barrier.overtakes_from_ms.is_some());
         }
-        let is_batch = matches!(element, Element::Batch(_));
+        let is_batch = matches!(parcel.element, Element::Batch(_));
         if is_batch {
-            self.taken_bytes.push_back(bytes);
+            self.taken_bytes.push_back(parcel.bytes);
         }
         match &self.release {
             Release::Local { shared, producer } if !is_batch => free(shared, producer),
@@ -275,7 +287,7 @@ impl ChannelReceiver {
                 }
             }
         }
-        Some(element)
+        Some(parcel)
     }
 
     /// The first batch that was taken is being processed now: its room is free.

@@ -172,10 +172,12 @@ impl Gate {
             .is_none_or(|c| c.arrived && aligns)
     }
 
-    /// Whether a batch from the channel's queue would be next in line for `input`, and cause no other event.
+    /// Whether a batch from the channel's queue may bypass [`Self::step`]: it is next in line for `input`, causes no other event, and
+    /// belongs to no snapshot.
     pub fn passes_batch(&self, channel: usize, input: usize) -> bool {
-        let feeds_input = self.channels.get(channel).is_some_and(|c| c.input == input);
-        feeds_input && self.is_flowing(channel)
+        let is_recording = (self.alignment.as_ref()).is_some_and(|a| a.in_flight.is_some());
+        let passes = |c: &Channel| c.input == input && !c.ended && (c.arrived || !is_recording);
+        self.channels.get(channel).is_some_and(passes) && self.is_flowing(channel)
     }
 
     /// Whether the channel is active, and the head of its queue is next in line.

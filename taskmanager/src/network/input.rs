@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use weir_common::limits::BATCH_ROWS;
-use weir_dataflow::{Batch, Element, Error, Result};
+use weir_dataflow::{Batch, Element, Result};
 
-use crate::memory::exchange::Parcel;
 use crate::network::channel::ChannelReceiver;
 use crate::network::gate::{Gate, GateEvent};
+use crate::network::parcel::Parcel;
 
 /// Larger batches are not worth copying in order to merge them.
 const SMALL_ROWS: usize = BATCH_ROWS / 8;
@@ -163,59 +163,43 @@ impl ChannelInput {
 
     /// If [`Self::step`] has just produced a small batch, appends the small batches that are next in the other channels of its input.
     /// This undoes the splitting by a hash exchange. It waits for nothing, and passes no watermark or barrier.
-    ///
-    /// # Errors
-    /// As [`Self::step`].
-    pub fn merge_small(&mut self, now_ms: i64, events: &mut Vec<GateEvent>) -> Result<()> {
-        let count = self.receivers.len();
-        let (input, first) = match events.as_slice() {
-            [GateEvent::Batch { input, batch }] if count > 1 && batch.num_rows() <= SMALL_ROWS => {
-                (*input, batch.clone())
-            }
-            _ => return Ok(()),
+    pub fn merge_small(&mut self, events: &mut [GateEvent]) -> Result<()> {
+        let [GateEvent::Batch { input, batch }] = events else {
+            return Ok(());
         };
-        let (mut rows, mut bytes) = (first.num_rows(), first.data_bytes());
+        if batch.num_rows() > SMALL_ROWS {
+            return Ok(());
+        }
+        let mut parcels = Vec::new();
+        let (mut rows, mut bytes) = (batch.num_rows(), batch.data_bytes());
         for channel in self.other_channels() {
             let receiver = &mut self.receivers[channel];
-            if !self.gate.passes_batch(channel, input) {
+            let Some(next) = receiver.peek() else {
                 continue;
-            }
-            let Some(Parcel {
-                element: Element::Batch(batch),
-                bytes: size,
-            }) = receiver.peek()
+            };
+            let (Element::Batch(other), Some(size)) = (&next.element, next.size(Batch::num_rows))
             else {
                 continue;
             };
-            if batch.num_rows() > SMALL_ROWS.min(BATCH_ROWS - rows)
-                || batch.data().schema_ref() != first.data().schema_ref()
+            if !self.gate.passes_batch(channel, *input)
+                || size > SMALL_ROWS.min(BATCH_ROWS - rows)
+                || other.data().schema_ref() != batch.data().schema_ref()
             {
                 continue;
             }
-            (rows, bytes) = (rows + batch.num_rows(), bytes + size);
-            let Some(element) = (bytes <= MERGED_BYTES).then(|| receiver.take()).flatten() else {
+            (rows, bytes) = (rows + size, bytes + next.bytes);
+            if bytes > MERGED_BYTES {
                 break;
-            };
-            self.gate.step(channel, element, now_ms, events)?;
+            }
+            parcels.extend(receiver.take_parcel());
             receiver.release_batch();
         }
-        if events.len() > 1 {
-            let batch = merge(std::mem::take(events))?;
-            events.push(GateEvent::Batch { input, batch });
+        if !parcels.is_empty() {
+            parcels.insert(0, Element::Batch(batch.clone()).into());
+            *batch = Parcel::merge(parcels)?;
         }
         Ok(())
     }
-}
-
-/// Concatenates events that are all batches of one schema.
-fn merge(events: Vec<GateEvent>) -> Result<Batch> {
-    let batches = events.into_iter().map(|event| match event {
-        GateEvent::Batch { batch, .. } => Ok(batch),
-        other => Err(Error::Internal(format!(
-            "merging batches has caused {other:?}"
-        ))),
-    });
-    Batch::concat(&batches.collect::<Result<Vec<_>>>()?)
 }
 
 #[cfg(test)]
@@ -251,7 +235,7 @@ mod tests {
         let mut input = ChannelInput::new(channels.into_iter().map(channel).collect(), Vec::new());
         let (mut seen, mut events) = (Vec::new(), Vec::new());
         while input.step(0, &mut events).unwrap() {
-            input.merge_small(0, &mut events).unwrap();
+            input.merge_small(&mut events).unwrap();
             seen.extend(events.drain(..).map(|event| match event {
                 GateEvent::Batch { batch, .. } => format_rows(&batch).unwrap().join(", "),
                 GateEvent::Barrier { .. } => "barrier".to_owned(),

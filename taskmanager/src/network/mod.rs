@@ -9,5 +9,6 @@ pub mod job_lookup;
 pub mod leader;
 pub mod loopback;
 pub mod output;
+pub mod parcel;
 pub mod partition;
 pub mod tap;

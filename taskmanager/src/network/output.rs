@@ -15,8 +15,12 @@ use weir_dataflow::{BarrierRole, Batch, Element, Result};
 use crate::network::channel::LocalSender;
 use crate::network::exchange::send::RemoteSender;
 use crate::network::gather::Gathered;
+use crate::network::parcel::{Parcel, select};
 use crate::network::partition::Partitioner;
 use crate::network::tap::Tap;
+
+/// Up to this average size, the parts of a batch are left for their consumers to copy.
+const SMALL_PART_ROWS: usize = 512;
 
 /// Producer's end of a channel.
 pub enum ChannelSender {
@@ -27,21 +31,21 @@ pub enum ChannelSender {
 }
 
 impl ChannelSender {
-    fn try_send(&mut self, element: Element) -> Result<Option<Element>> {
+    fn try_send(&mut self, parcel: Parcel) -> Result<Option<Parcel>> {
         match self {
-            Self::Local(sender) => Ok(sender.try_send(element)),
-            Self::Remote(sender) => sender.try_send(element),
+            Self::Local(sender) => Ok(sender.try_send(parcel)),
+            Self::Remote(sender) => Ok(sender.try_send(parcel.into_element())?.map(Parcel::from)),
         }
     }
 
     /// Needs no room at the consumer; a stream that carries many channels may still have to be waited for.
-    fn send_ahead(&mut self, element: Element) -> Result<Option<Element>> {
+    fn send_ahead(&mut self, parcel: Parcel) -> Result<Option<Parcel>> {
         match self {
             Self::Local(sender) => {
-                sender.send_ahead(element);
+                sender.send_ahead(parcel);
                 Ok(None)
             }
-            Self::Remote(sender) => sender.send_ahead(element),
+            Self::Remote(sender) => Ok(sender.send_ahead(parcel.into_element())?.map(Parcel::from)),
         }
     }
 
@@ -70,7 +74,7 @@ impl ChannelSender {
 /// A channel with the elements that wait for room in it.
 pub struct ChannelOutput {
     sender: ChannelSender,
-    pending: VecDeque<Element>,
+    pending: VecDeque<Parcel>,
     limit: QueueLimit,
     size_of: fn(&Batch) -> usize,
     /// Something was sent ahead and may not be paid back yet.
@@ -94,7 +98,8 @@ impl ChannelOutput {
         self.overdrawn || !self.pending.is_empty()
     }
 
-    pub fn send(&mut self, element: Element) -> Result<()> {
+    pub fn send(&mut self, element: impl Into<Parcel>) -> Result<()> {
+        let element = element.into();
         if !self.pending.is_empty() {
             self.pending.push_back(element);
             return Ok(());
@@ -127,11 +132,8 @@ impl ChannelOutput {
     }
 
     /// Gives the element back if it has to wait.
-    fn offer(&mut self, element: Element, is_ahead: bool) -> Result<Option<Element>> {
-        let size = match &element {
-            Element::Batch(batch) => Some((self.size_of)(batch)),
-            _ => None,
-        };
+    fn offer(&mut self, element: Parcel, is_ahead: bool) -> Result<Option<Parcel>> {
+        let size = element.size(self.size_of);
         let refused = if is_ahead {
             self.sender.send_ahead(element)?
         } else if size.is_some_and(|size| self.waits_while(|limit| !limit.admits(size))) {
@@ -161,10 +163,9 @@ impl ChannelOutput {
 
     /// How many of the waiting elements go up to a barrier that overtakes.
     fn ahead(&self, now_ms: i64) -> usize {
-        let last = self
-            .pending
-            .iter()
-            .rposition(|element| matches!(element, Element::Barrier(b) if b.overtakes(now_ms)));
+        let last = self.pending.iter().rposition(
+            |parcel| matches!(&parcel.element, Element::Barrier(b) if b.overtakes(now_ms)),
+        );
         last.map_or(0, |position| position + 1)
     }
 }
@@ -248,13 +249,21 @@ impl EdgeOutput {
     }
 
     fn send(&mut self, batch: Batch) -> Result<()> {
-        self.partitioner.split(
-            batch,
-            &mut |channel, part| match self.channels.get_mut(channel) {
-                Some(output) => output.send(Element::Batch(part)),
-                None => Ok(()),
-            },
-        )
+        let is_divided_finely = batch.num_rows() <= SMALL_PART_ROWS * self.channels.len();
+        let mut whole = None;
+        self.partitioner.split(&batch, &mut |channel, rows| {
+            let Some(output) = self.channels.get_mut(channel) else {
+                return Ok(());
+            };
+            let parcel = match (rows, &output.sender) {
+                (Some(rows), ChannelSender::Local(sender)) if is_divided_finely => {
+                    let reserve = || Arc::new(sender.memory().reserve(batch.data_bytes()));
+                    Parcel::part(&batch, rows, Arc::clone(whole.get_or_insert_with(reserve)))
+                }
+                (rows, _) => Element::Batch(select(&batch, rows)?).into(),
+            };
+            output.send(parcel)
+        })
     }
 }
 
@@ -358,7 +367,7 @@ impl Outputs {
         self.send_dead_letters()?;
         let mut done = true;
         for channel in self.edges.iter_mut().flat_map(|edge| &mut edge.channels) {
-            done &= channel.flush(now_ms)?;
+            done &= !channel.is_waiting() || channel.flush(now_ms)?;
         }
         Ok(done)
     }

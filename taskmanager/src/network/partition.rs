@@ -1,12 +1,14 @@
 //! Which subtask of the next vertex gets a row. Pure.
 
-use arrow::array::UInt32Array;
+use arrow::buffer::ScalarBuffer;
 use arrow::datatypes::Schema;
 use weir_common::key_group::{KeyGroup, key_group_of_hash, subtask_of};
 use weir_dataflow::key::KeyEncoder;
 use weir_dataflow::{Batch, Error, Result};
 use weir_proto::v1;
 use weir_proto::v1::Partitioning;
+
+type SendRows<'a> = dyn FnMut(usize, Option<ScalarBuffer<u32>>) -> Result<()> + 'a;
 
 /// Splits batches among the channels of one edge.
 pub struct Partitioner {
@@ -85,21 +87,15 @@ impl Partitioner {
         matches!(self.rule, Rule::Hash(_))
     }
 
-    /// Calls `send` with each channel's share, in the order of the rows.
-    pub fn split(
-        &mut self,
-        batch: Batch,
-        send: &mut dyn FnMut(usize, Batch) -> Result<()>,
-    ) -> Result<()> {
+    /// Calls `send` for each channel that receives rows, with their positions in ascending order, or with `None` for the whole batch.
+    pub fn split(&mut self, batch: &Batch, send: &mut SendRows<'_>) -> Result<()> {
         match &mut self.rule {
-            Rule::First => send(0, batch),
-            Rule::Broadcast => {
-                (0..self.channels).try_for_each(|channel| send(channel, batch.clone()))
-            }
+            Rule::First => send(0, None),
+            Rule::Broadcast => (0..self.channels).try_for_each(|channel| send(channel, None)),
             Rule::RoundRobin { next } => {
                 let channel = *next;
                 *next = (channel + 1) % self.channels;
-                send(channel, batch)
+                send(channel, None)
             }
             Rule::Hash(rule) => rule.split(batch, send),
         }
@@ -107,27 +103,23 @@ impl Partitioner {
 }
 
 impl HashRule {
-    fn split(
-        &mut self,
-        batch: Batch,
-        send: &mut dyn FnMut(usize, Batch) -> Result<()>,
-    ) -> Result<()> {
+    fn split(&mut self, batch: &Batch, send: &mut SendRows<'_>) -> Result<()> {
         self.encoder.hashes(batch.data(), &mut self.hashes)?;
-        let expected = (batch.num_rows() / self.rows.len() * 5 / 4 + 4).min(batch.num_rows());
+        self.rows.iter_mut().for_each(Vec::clear);
         for (row, hash) in (0u32..).zip(&self.hashes) {
             let group = key_group_of_hash(*hash, self.max_parallelism);
-            let rows = &mut self.rows[self.owners[usize::from(group)] as usize];
-            if rows.is_empty() {
-                rows.reserve(expected);
-            }
-            rows.push(row);
+            self.rows[self.owners[usize::from(group)] as usize].push(row);
         }
-        for (target, rows) in self.rows.iter_mut().enumerate() {
-            match std::mem::take(rows) {
-                rows if rows.is_empty() => {}
-                rows if rows.len() == batch.num_rows() => return send(target, batch),
-                rows => send(target, batch.take(&UInt32Array::from(rows))?)?,
+        // The parts share one allocation.
+        let (all, mut start) = (ScalarBuffer::from(self.rows.concat()), 0);
+        for (target, rows) in self.rows.iter().enumerate() {
+            if !rows.is_empty() {
+                send(
+                    target,
+                    (rows.len() < all.len()).then(|| all.slice(start, rows.len())),
+                )?;
             }
+            start += rows.len();
         }
         Ok(())
     }
@@ -136,6 +128,7 @@ impl HashRule {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::network::parcel::select;
     use arrow::datatypes::{DataType, SchemaRef};
     use proptest::prelude::*;
     use std::collections::HashMap;
@@ -157,7 +150,8 @@ mod tests {
     fn split(partitioner: &mut Partitioner, batch: Batch) -> Vec<(usize, Vec<String>)> {
         let mut parts = Vec::new();
         partitioner
-            .split(batch, &mut |channel, part| {
+            .split(&batch, &mut |channel, rows| {
+                let part = select(&batch, rows)?;
                 parts.push((channel, format_rows(&part).unwrap()));
                 Ok(())
             })

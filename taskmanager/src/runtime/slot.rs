@@ -1,18 +1,24 @@
 //! A slot is one thread that steps its subtasks in turn, and sleeps when none has work.
+//!
+//! It steps only the subtasks that were woken, were busy, or have reached the end of their pause. The cost of a wake-up therefore
+//! hardly depends on how many subtasks share the slot.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use crossbeam_channel::{Receiver, Sender, TrySendError};
-use crossbeam_utils::sync::Parker;
+use crossbeam_utils::sync::{Parker, Unparker};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
-use weir_common::ids::{CheckpointId, SubtaskId};
+use weir_common::clock::Clock;
+use weir_common::ids::SubtaskId;
 use weir_dataflow::guard::guarded;
-use weir_dataflow::{Barrier, Deferred, Error, Result, SlotWaker};
+use weir_dataflow::{Error, Result, SlotWaker};
 
 use crate::memory::governor::release_thread_memory;
-use crate::runtime::events::{Ending, OperatorSnapshot, RegionKey};
+use crate::runtime::events::{Ending, RegionKey};
 use crate::runtime::subtask::{Progress, Subtask};
 
 /// The longest sleep of a slot without subtasks. Commands wake it earlier.
@@ -25,108 +31,132 @@ const RELEASE_IDLE: Duration = Duration::from_millis(500);
 const COMMANDS: usize = 256;
 /// How long a command waits for room in that queue.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
+const WOKEN_WORDS: usize = 16;
 
-/// A command for a slot's thread.
-pub enum SlotCommand {
-    /// Runs this subtask from now on.
-    Add(Box<Subtask>),
-    /// Starts a checkpoint at a source. The reply says whether that subtask is running.
-    Trigger {
-        region: RegionKey,
-        subtask: SubtaskId,
-        barrier: Barrier,
-        reply: oneshot::Sender<bool>,
-    },
-    /// A checkpoint has completed. The reply has the commits of the region's subtasks.
-    Completed {
-        region: RegionKey,
-        checkpoint: CheckpointId,
-        reply: oneshot::Sender<Vec<(SubtaskId, Deferred<()>)>>,
-    },
-    /// Takes the snapshots that end a job without checkpoints.
-    FinalSnapshot {
-        region: RegionKey,
-        checkpoint: CheckpointId,
-        reply: oneshot::Sender<Vec<(SubtaskId, Vec<OperatorSnapshot>)>>,
-    },
-    /// A checkpoint was aborted.
-    Aborted {
-        region: RegionKey,
-        checkpoint: CheckpointId,
-    },
-    /// Fails subtasks whose exchange stream has broken.
-    Fail {
-        region: RegionKey,
-        subtasks: Vec<SubtaskId>,
-        message: String,
-    },
-    /// Calls a subtask if it is running.
-    Visit {
-        region: RegionKey,
-        subtask: SubtaskId,
-        /// Must not block.
-        visit: Box<dyn FnOnce(&mut Subtask) + Send>,
-    },
-    /// Removes the region's subtasks, which the caller must close.
-    Remove {
-        region: RegionKey,
-        reply: oneshot::Sender<Vec<Subtask>>,
-    },
-    /// Ends the thread.
-    Stop,
+type Command = Box<dyn FnOnce(&mut SlotThread) + Send>;
+
+/// One bit for each vertex whose subtask was woken. It does not depend on the attempt, so the wakers of inherited operators also
+/// wake the heir. Subtasks that share a bit only cause each other needless steps.
+type Woken = [AtomicU64; WOKEN_WORDS];
+
+/// The word and the mask of a subtask's bit in [`Woken`].
+fn woken_bit(subtask: SubtaskId) -> (usize, u64) {
+    let vertex = subtask.vertex.0;
+    ((vertex / 64) as usize % WOKEN_WORDS, 1 << (vertex % 64))
 }
 
 /// The handle of a slot. Dropping it ends the thread.
 pub struct Slot {
-    commands: Sender<SlotCommand>,
-    waker: SlotWaker,
+    commands: Sender<Command>,
+    woken: Arc<Woken>,
+    unparker: Unparker,
     thread: Mutex<Option<JoinHandle<()>>>,
 }
 
-/// The slot takes no commands: its thread is gone or stuck.
-#[derive(Debug, thiserror::Error)]
-#[error("the slot thread is not responding")]
-pub struct SlotGone;
-
 impl Slot {
-    /// Starts the thread.
-    pub fn start(index: usize) -> std::io::Result<Self> {
+    /// Starts the thread. `clock` must be that of its subtasks.
+    pub fn start(index: usize, clock: Clock) -> std::io::Result<Self> {
         let (commands, inbox) = crossbeam_channel::bounded(COMMANDS);
-        let parker = Parker::new();
-        let waker = SlotWaker::new(parker.unparker().clone());
+        let (woken, parker) = (Arc::<Woken>::default(), Parker::new());
+        let unparker = parker.unparker().clone();
+        let thread = SlotThread {
+            woken: Arc::clone(&woken),
+            clock,
+            running: Vec::new(),
+            failed: Vec::new(),
+            is_stopped: false,
+            was_blocked: false,
+            parked: Duration::ZERO,
+            released_at: Instant::now(),
+        };
         let thread = std::thread::Builder::new()
             .name(format!("slot-{index}"))
-            .spawn(move || SlotThread::new(inbox, parker).run())?;
+            .spawn(move || thread.run(&inbox, &parker))?;
         Ok(Self {
             commands,
-            waker,
+            woken,
+            unparker,
             thread: Mutex::new(Some(thread)),
         })
     }
 
-    /// Wakes the thread.
-    pub fn waker(&self) -> SlotWaker {
-        self.waker.clone()
+    /// Makes the thread step this subtask soon.
+    pub fn waker(&self, subtask: SubtaskId) -> SlotWaker {
+        let (woken, unparker) = (Arc::clone(&self.woken), self.unparker.clone());
+        let (word, mask) = woken_bit(subtask);
+        SlotWaker::calling(move || {
+            if woken[word].fetch_or(mask, Ordering::AcqRel) & mask == 0 {
+                unparker.unpark();
+            }
+        })
     }
 
-    /// Queues a command. Waits for room in the queue, but not for the command's execution.
-    pub async fn send(&self, command: SlotCommand) -> std::result::Result<(), SlotGone> {
-        let mut command = command;
+    /// Runs the subtask from now on.
+    pub async fn add(&self, subtask: Subtask) -> Result<()> {
+        let running = Running { subtask, due_ms: 0 };
+        self.send(|thread| thread.running.push(running)).await?;
+        Ok(())
+    }
+
+    /// Calls each running subtask of the region, on the slot's thread. `call` must not block, and its error fails the subtask.
+    /// The result receives the items that the calls have collected.
+    pub async fn visit<T: Send + 'static>(
+        &self,
+        region: &RegionKey,
+        mut call: impl FnMut(&mut Subtask, &mut Vec<T>) -> Result<()> + Send + 'static,
+    ) -> Result<oneshot::Receiver<Vec<T>>> {
+        let region = region.clone();
+        self.send(move |thread| {
+            let mut items = Vec::new();
+            thread.each(|running| {
+                if *running.subtask.region() != region {
+                    return Ok(());
+                }
+                running.due_ms = 0;
+                call(&mut running.subtask, &mut items)
+            });
+            items
+        })
+        .await
+    }
+
+    /// Removes the region's subtasks. The result receives them, and the caller must close them.
+    pub async fn remove(&self, region: &RegionKey) -> Result<oneshot::Receiver<Vec<Subtask>>> {
+        let region = region.clone();
+        self.send(move |thread| {
+            let of_region = |running: &mut Running| *running.subtask.region() == region;
+            let running = thread.running.extract_if(.., of_region);
+            let removed = running.chain(thread.failed.extract_if(.., of_region));
+            Vec::from_iter(removed.map(|running| running.subtask))
+        })
+        .await
+    }
+
+    /// Queues a command. Waits for room in the queue, but not for the command's result.
+    async fn send<T: Send + 'static>(
+        &self,
+        command: impl FnOnce(&mut SlotThread) -> T + Send + 'static,
+    ) -> Result<oneshot::Receiver<T>> {
+        let (reply, result) = oneshot::channel();
+        // The caller may not wait for the result.
+        let mut command: Command = Box::new(move |thread| drop(reply.send(command(thread))));
         let deadline = tokio::time::Instant::now() + COMMAND_TIMEOUT;
         loop {
             command = match self.commands.try_send(command) {
-                Ok(()) => {
-                    self.waker.wake();
-                    return Ok(());
+                Ok(()) => break,
+                Err(TrySendError::Full(command)) if tokio::time::Instant::now() < deadline => {
+                    command
                 }
-                Err(TrySendError::Full(command)) => command,
-                Err(TrySendError::Disconnected(_)) => return Err(SlotGone),
+                Err(_) => {
+                    return Err(Error::Internal(
+                        "the slot thread is not responding".to_owned(),
+                    ));
+                }
             };
-            if tokio::time::Instant::now() >= deadline {
-                return Err(SlotGone);
-            }
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
+        self.unparker.unpark();
+        Ok(result)
     }
 
     /// Ends the thread and waits for it. Blocks; a second call does nothing.
@@ -134,11 +164,10 @@ impl Slot {
         let Some(thread) = self.thread.lock().take() else {
             return;
         };
+        let stop: Command = Box::new(|thread| thread.is_stopped = true);
         // This fails only if the thread has ended or is stuck.
-        let _ = self
-            .commands
-            .send_timeout(SlotCommand::Stop, COMMAND_TIMEOUT);
-        self.waker.wake();
+        let _ = self.commands.send_timeout(stop, COMMAND_TIMEOUT);
+        self.unparker.unpark();
         if thread.join().is_err() {
             tracing::error!("a slot's thread had panicked");
         }
@@ -151,13 +180,20 @@ impl Drop for Slot {
     }
 }
 
+struct Running {
+    subtask: Subtask,
+    /// When it needs a step even if nothing wakes it, by the monotonic clock.
+    due_ms: i64,
+}
+
 struct SlotThread {
-    inbox: Receiver<SlotCommand>,
-    parker: Parker,
-    running: Vec<Subtask>,
+    woken: Arc<Woken>,
+    clock: Clock,
+    running: Vec<Running>,
     /// Failed subtasks keep their channels until the attempt ends. Otherwise, their neighbors would report broken channels, and hide
     /// the real cause.
-    failed: Vec<Subtask>,
+    failed: Vec<Running>,
+    is_stopped: bool,
     /// Whether a subtask has been blocked since `released_at`.
     was_blocked: bool,
     /// For how long the thread has been parked since then.
@@ -166,41 +202,57 @@ struct SlotThread {
 }
 
 impl SlotThread {
-    fn new(inbox: Receiver<SlotCommand>, parker: Parker) -> Self {
-        Self {
-            inbox,
-            parker,
-            running: Vec::new(),
-            failed: Vec::new(),
-            was_blocked: false,
-            parked: Duration::ZERO,
-            released_at: Instant::now(),
-        }
-    }
-
-    fn run(mut self) {
+    fn run(mut self, inbox: &Receiver<Command>, parker: &Parker) {
         loop {
-            while let Ok(command) = self.inbox.try_recv() {
-                if matches!(command, SlotCommand::Stop) {
-                    return self.close_all();
-                }
+            for command in inbox.try_iter() {
                 // Calls into subtasks have guards of their own. This one covers destructors.
                 let executed = guarded(|| {
-                    self.execute(command);
+                    command(&mut self);
                     Ok(())
                 });
                 if let Err(error) = executed {
                     tracing::error!(error = error.concealed(), "a slot command failed");
                 }
+                if self.is_stopped {
+                    return self.close_all();
+                }
             }
-            let busy = self.step_all();
+            self.step_due();
             self.release_memory_if_due();
-            if !busy {
-                let pauses = self.running.iter().map(Subtask::longest_pause);
-                let parked_at = Instant::now();
-                self.parker.park_timeout(pauses.min().unwrap_or(PARK_EMPTY));
-                self.parked += parked_at.elapsed();
+            self.park(parker);
+        }
+    }
+
+    fn step_due(&mut self) {
+        let take = |word: &AtomicU64| word.swap(0, Ordering::AcqRel);
+        let woken = self.woken.as_ref().each_ref().map(take);
+        let (now_ms, mut was_blocked) = (self.clock.steady_ms(), false);
+        self.each(|Running { subtask, due_ms }| {
+            let (word, mask) = woken_bit(subtask.id());
+            if *due_ms <= now_ms || woken[word] & mask != 0 {
+                let progress = subtask.step()?;
+                was_blocked |= progress == Progress::Blocked;
+                *due_ms = match progress {
+                    Progress::Busy => 0,
+                    Progress::Idle | Progress::Blocked => subtask.next_step_ms(),
+                };
             }
+            Ok(())
+        });
+        self.was_blocked |= was_blocked;
+    }
+
+    /// Sleeps until a subtask is due or woken, or a command arrives.
+    fn park(&mut self, parker: &Parker) {
+        let due_ms = self.running.iter().map(|running| running.due_ms).min();
+        let pause = due_ms.map_or(PARK_EMPTY, |due_ms| {
+            let pause_ms = due_ms - self.clock.steady_ms();
+            Duration::from_millis(u64::try_from(pause_ms).unwrap_or(0))
+        });
+        if !pause.is_zero() {
+            let parked_at = Instant::now();
+            parker.park_timeout(pause);
+            self.parked += parked_at.elapsed();
         }
     }
 
@@ -218,133 +270,18 @@ impl SlotThread {
         }
     }
 
-    /// Returns whether any subtask was busy.
-    fn step_all(&mut self) -> bool {
-        let mut busy = false;
-        let mut index = 0;
-        while index < self.running.len() {
-            match guarded(|| self.running[index].step()) {
-                Ok(progress) => {
-                    busy |= progress == Progress::Busy;
-                    self.was_blocked |= progress == Progress::Blocked;
-                    index += 1;
-                }
-                Err(error) => self.fail(index, error),
-            }
-        }
-        busy
-    }
-
-    fn fail(&mut self, index: usize, error: Error) {
-        let mut subtask = self.running.remove(index);
-        subtask.fail(error);
-        self.failed.push(subtask);
-    }
-
-    /// Calls `call` for each running subtask of a region; an error fails the subtask.
-    fn for_each(&mut self, region: &RegionKey, mut call: impl FnMut(&mut Subtask) -> Result<()>) {
-        let mut index = 0;
-        while index < self.running.len() {
-            let subtask = &mut self.running[index];
-            if subtask.region() != region {
-                index += 1;
-                continue;
-            }
-            match guarded(|| call(subtask)) {
-                Ok(()) => index += 1,
-                Err(error) => self.fail(index, error),
-            }
-        }
-    }
-
-    fn execute(&mut self, command: SlotCommand) {
-        match command {
-            SlotCommand::Add(subtask) => self.running.push(*subtask),
-            SlotCommand::Trigger {
-                region,
-                subtask: id,
-                barrier,
-                reply,
-            } => {
-                let mut found = false;
-                self.for_each(&region, |subtask| {
-                    if subtask.id() != id {
-                        return Ok(());
-                    }
-                    found = true;
-                    subtask.trigger(barrier.clone())
-                });
-                // The caller may have timed out.
-                let _ = reply.send(found);
-            }
-            SlotCommand::Completed {
-                region,
-                checkpoint,
-                reply,
-            } => {
-                let mut commits = Vec::new();
-                self.for_each(&region, |subtask| {
-                    let own = subtask.checkpoint_completed(checkpoint)?;
-                    commits.extend(own.into_iter().map(|commit| (subtask.id(), commit)));
-                    Ok(())
-                });
-                let _ = reply.send(commits);
-            }
-            SlotCommand::FinalSnapshot {
-                region,
-                checkpoint,
-                reply,
-            } => {
-                let mut snapshots = Vec::new();
-                self.for_each(&region, |subtask| {
-                    snapshots.push((subtask.id(), subtask.final_snapshot(checkpoint)?));
-                    Ok(())
-                });
-                let _ = reply.send(snapshots);
-            }
-            SlotCommand::Aborted { region, checkpoint } => self.for_each(&region, |subtask| {
-                subtask.checkpoint_aborted(checkpoint);
-                Ok(())
-            }),
-            SlotCommand::Fail {
-                region,
-                subtasks,
-                message,
-            } => self.for_each(&region, |subtask| {
-                if !subtasks.contains(&subtask.id()) {
-                    return Ok(());
-                }
-                Err(Error::External {
-                    system: "exchange",
-                    message: message.clone(),
-                })
-            }),
-            SlotCommand::Visit {
-                region,
-                subtask: id,
-                visit,
-            } => {
-                let mut visit = Some(visit);
-                self.for_each(&region, |subtask| {
-                    if let Some(visit) = visit.take_if(|_| subtask.id() == id) {
-                        visit(subtask);
-                    }
-                    Ok(())
-                });
-            }
-            SlotCommand::Remove { region, reply } => {
-                let of_region = |subtask: &mut Subtask| *subtask.region() == region;
-                let mut removed: Vec<_> = self.running.extract_if(.., of_region).collect();
-                removed.extend(self.failed.extract_if(.., of_region));
-                let _ = reply.send(removed);
-            }
-            SlotCommand::Stop => {}
-        }
+    /// Calls each running subtask. An error or a panic fails that subtask.
+    fn each(&mut self, mut call: impl FnMut(&mut Running) -> Result<()>) {
+        let failed = self.running.extract_if(.., |running| {
+            let result = guarded(|| call(running));
+            result.map_err(|error| running.subtask.fail(error)).is_err()
+        });
+        self.failed.extend(failed);
     }
 
     fn close_all(&mut self) {
-        for subtask in self.running.iter_mut().chain(&mut self.failed) {
-            close(subtask, Ending::Attempt);
+        for running in self.running.iter_mut().chain(&mut self.failed) {
+            close(&mut running.subtask, Ending::Attempt);
         }
     }
 }

@@ -16,9 +16,10 @@ use weir_proto::v1;
 use super::failure::{Peer, reason};
 use super::send::describe;
 use super::{RECEIPT, codec};
-use crate::memory::exchange::{ExchangeMemory, Parcel};
+use crate::memory::exchange::ExchangeMemory;
 use crate::network::channel::{self, ChannelReceiver, Returned};
 use crate::network::exchange::Location;
+use crate::network::parcel::Parcel;
 
 /// Which stream.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]

@@ -5,6 +5,7 @@ mod operator;
 mod snapshot;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use weir_common::ids::CheckpointId;
 use weir_dataflow::{Batch, Context, Emitted, Operator, OperatorInfo, Output, Pipeline, Result};
@@ -193,6 +194,20 @@ impl Chain {
             let stateful = operator.stateful();
             stateful.map_or(Ok(()), |stateful| stateful.release_memory(context))
         })
+    }
+
+    /// Sends the rows that the operators and the outputs have gathered. Returns how soon an operator needs another call.
+    pub fn release(&mut self) -> Result<Option<Duration>> {
+        let mut pause = None;
+        for index in 0..self.operators.len() {
+            let requested = self.visit(index, |chained| {
+                let external = chained.operator.external();
+                external.map_or(Ok(None), |external| external.release())
+            })?;
+            pause = requested.into_iter().chain(pause).min();
+        }
+        self.outputs.release()?;
+        Ok(pause)
     }
 
     /// Advances processing time.

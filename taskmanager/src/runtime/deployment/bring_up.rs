@@ -7,9 +7,12 @@ use std::time::Duration;
 use futures::future::join_all;
 use weir_common::ids::SubtaskId;
 use weir_common::settings::BUFFER_TIMEOUT;
+use weir_dataflow::debloat::BatchLimit;
 use weir_dataflow::guard::guarded;
 use weir_dataflow::schema::decode_schema;
 use weir_dataflow::{Error, Result, SlotWaker};
+use weir_proto::v1;
+use weir_proto::v1::operator::Kind;
 
 use super::connect::{Connected, Connecting, Senders, SubtaskFailure};
 use super::open::Site;
@@ -21,7 +24,6 @@ use crate::runtime::chain::Chain;
 use crate::runtime::executions::on_slots::SlotExecution;
 use crate::runtime::executions::predecessors::LocalPredecessors;
 use crate::runtime::region::Region;
-use crate::runtime::slot::SlotCommand;
 use crate::runtime::subtask::{Input, Opened, SourceInput, Subtask};
 
 pub struct BringUp {
@@ -143,8 +145,6 @@ impl BringUp {
         let (region, id) = (&self.slots.region, ends.id);
         let member = region.members.get(&id);
         let member = member.ok_or_else(|| Error::Internal(format!("{id} is not deployed here")))?;
-        let checkpoints = self.site.graph.checkpoint.as_ref();
-        let has_checkpoints = checkpoints.is_some_and(|config| config.interval_ms > 0);
         // An heir's operators keep the queue of the attempt that opened them.
         let source = opened.source.as_ref().map(|(info, _)| info);
         if let Some(head) = source.or(opened.operators.front().map(|operator| &operator.info)) {
@@ -152,13 +152,8 @@ impl BringUp {
         }
         let input = match opened.source {
             Some((info, source)) => {
-                let alignment = member.alignment.clone();
-                Input::Source(Box::new(SourceInput::new(
-                    info,
-                    source,
-                    alignment,
-                    has_checkpoints,
-                )))
+                let (alignment, limit) = (member.alignment.clone(), batch_limit(&self.site.graph));
+                Input::Source(Box::new(SourceInput::new(info, source, alignment, limit)))
             }
             None => Input::Channels(Box::new(ChannelInput::new(ends.inputs, opened.in_flight))),
         };
@@ -167,16 +162,24 @@ impl BringUp {
         chain.query_time_ms = self.site.graph.query_time_ms;
         let (meter, clock) = (Arc::clone(&member.meter), self.site.clock.clone());
         let (key, events) = (region.key.clone(), region.events());
-        let mut subtask = Box::new(Subtask::new(key, id, input, chain, meter, events, clock));
+        let mut subtask = Subtask::new(key, id, input, chain, meter, events, clock);
         subtask.keep_journals_in(&self.slots.resources.folder);
         let resumed = opened.position.map_or(Ok(()), |at| subtask.resume_at(at));
         // A subtask that has failed to resume also goes to its slot, so that it is closed with the others.
-        self.slots
-            .resources
-            .command(member.slot, SlotCommand::Add(subtask))
-            .await?;
+        self.slots.resources.slot(member.slot)?.add(subtask).await?;
         resumed
     }
+}
+
+/// Limits a source's batches, so that they do not delay barriers. `None` if the job has no periodic checkpoints.
+fn batch_limit(graph: &v1::JobGraph) -> Option<BatchLimit> {
+    let operators = graph.vertices.iter().flat_map(|vertex| &vertex.chain);
+    let capacities = operators.filter_map(|operator| match &operator.kind {
+        Some(Kind::LookupJoin(join)) => Some(join.capacity as usize),
+        _ => None,
+    });
+    let is_periodic = graph.checkpoint.as_ref()?.interval_ms > 0;
+    is_periodic.then(|| BatchLimit::in_rounds(capacities.max().unwrap_or(0)))
 }
 
 async fn close_all(region: &Arc<Region>, opened: HashMap<SubtaskId, Opened>) {

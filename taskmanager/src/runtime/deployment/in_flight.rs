@@ -14,6 +14,7 @@ use weir_proto::v1::in_flight::Content;
 
 use super::open::{Restore, Site};
 use crate::network::exchange::codec::decode_batch;
+use crate::network::parcel::select;
 use crate::network::partition::Partitioner;
 
 /// The subtask whose rows are being selected.
@@ -172,9 +173,9 @@ impl<'a> Taker<'a> {
         for data in channel.batches {
             let batch = decode_batch(data, &schema).map_err(|error| self.broken(&error))?;
             match &mut partitioner {
-                Some(partitioner) => partitioner.split(batch, &mut |target, rows| {
+                Some(partitioner) => partitioner.split(&batch, &mut |target, rows| {
                     if target == self.index as usize {
-                        push(rows);
+                        push(select(&batch, rows)?);
                     }
                     Ok(())
                 })?,

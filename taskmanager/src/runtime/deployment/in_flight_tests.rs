@@ -55,8 +55,11 @@ fn manifest(graph: &v1::JobGraph, rows: &Batch) -> v1::Manifest {
     for start in (0..rows.num_rows()).step_by(10) {
         let part = rows.slice(start, 10.min(rows.num_rows() - start));
         partitioner
-            .split(part, &mut |target, part| {
-                channels.entry(target).or_default().push(part);
+            .split(&part, &mut |target, selected| {
+                channels
+                    .entry(target)
+                    .or_default()
+                    .push(select(&part, selected)?);
                 Ok(())
             })
             .unwrap();
@@ -140,7 +143,8 @@ fn every_row_goes_to_the_owner_of_its_key_in_order() {
             Partitioner::new(&graph.edges[0], &columns(), 0, new as usize, 128).unwrap();
         let mut owners: BTreeMap<String, usize> = BTreeMap::new();
         partitioner
-            .split(rows(), &mut |target, part| {
+            .split(&rows(), &mut |target, selected| {
+                let part = select(&rows(), selected)?;
                 owners.extend(format_rows(&part).unwrap().into_iter().map(|r| (r, target)));
                 Ok(())
             })

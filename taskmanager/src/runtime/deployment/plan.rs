@@ -72,9 +72,7 @@ impl Plan {
                     "there is no subtask {id} or no slot {slot}"
                 )));
             }
-            if let Some(own) = resources.slots.get(slot) {
-                plan.wakers.insert(id, own.waker());
-            }
+            plan.wakers.insert(id, resources.slot(slot)?.waker(id));
             plan.slots.insert(id, slot);
         }
         Ok(plan)

@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
-use futures::future::join_all;
+use futures::future::{join_all, try_join_all};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 use tokio_stream::wrappers::ReceiverStream;
@@ -17,10 +17,10 @@ use super::registry::Registry;
 use super::{Alignment, CommandError, Credits, END_OF_JOB, Execution, Finished};
 use crate::network::exchange::receive::{ExpectedStream, StreamKey};
 use crate::network::tap::Sampling;
-use crate::runtime::events::{AttemptKey, Ending, RegionKey, finish_snapshots};
+use crate::runtime::events::{AttemptKey, Ending, finish_snapshots};
 use crate::runtime::region::{Region, TEAR_DOWN_TIMEOUT};
 use crate::runtime::resources::Resources;
-use crate::runtime::slot::{SlotCommand, close};
+use crate::runtime::slot::close;
 use crate::runtime::subtask::Subtask;
 use crate::user_code::function::stacks;
 
@@ -76,13 +76,16 @@ impl SlotExecution {
             Error::External { message, .. } => message.clone(),
             other => other.concealed(),
         };
+        let (failed, text) = (subtasks.clone(), message.clone());
+        let fail = move |subtask: &mut Subtask, _: &mut Vec<()>| {
+            if !failed.contains(&subtask.id()) {
+                return Ok(());
+            }
+            let (system, message) = ("exchange", text.clone());
+            Err(Error::External { system, message })
+        };
         for slot in self.slots() {
-            let command = SlotCommand::Fail {
-                region: self.region.key.clone(),
-                subtasks: subtasks.clone(),
-                message: message.clone(),
-            };
-            if let Err(error) = self.resources.command(slot, command).await {
+            if let Err(error) = self.visit([slot], fail.clone()).await {
                 tracing::error!(%error, "cannot fail subtasks");
             }
         }
@@ -105,12 +108,12 @@ impl SlotExecution {
         let region = &self.region;
         let was_started = region.is_started();
         let mut commits = others();
-        let completed = |region, reply| SlotCommand::Completed {
-            region,
-            checkpoint,
-            reply,
+        let completed = move |subtask: &mut Subtask, commits: &mut Vec<_>| {
+            let own = subtask.checkpoint_completed(checkpoint)?;
+            commits.extend(own.into_iter().map(|commit| (subtask.id(), commit)));
+            Ok(())
         };
-        commits.extend(self.ask_slots(completed).await?);
+        commits.extend(answers(self.visit(self.slots(), completed).await?).await?);
         // Slots skip subtasks that have failed or have not started.
         let is_complete = was_started && region.is_sound();
         let commits = commits
@@ -162,45 +165,44 @@ impl SlotExecution {
     async fn remove_subtasks(&self) -> Vec<Subtask> {
         let mut subtasks = Vec::new();
         for slot in self.slots() {
-            let (reply, answer) = oneshot::channel();
-            let region = self.region.key.clone();
-            let command = SlotCommand::Remove { region, reply };
-            if let Err(error) = self.resources.command(slot, command).await {
-                tracing::error!(slot, %error, "cannot remove subtasks");
-                continue;
-            }
-            match tokio::time::timeout(TEAR_DOWN_TIMEOUT, answer).await {
-                Ok(Ok(removed)) => subtasks.extend(removed),
-                _ => tracing::error!(slot, "the slot is stuck in a subtask of an ended attempt"),
+            let removal = async { self.resources.slot(slot)?.remove(&self.region.key).await };
+            match removal.await {
+                Ok(answer) => match tokio::time::timeout(TEAR_DOWN_TIMEOUT, answer).await {
+                    Ok(Ok(removed)) => subtasks.extend(removed),
+                    _ => {
+                        tracing::error!(slot, "the slot is stuck in a subtask of an ended attempt")
+                    }
+                },
+                Err(error) => tracing::error!(slot, %error, "cannot remove subtasks"),
             }
         }
         subtasks
     }
 
-    /// Sends the command to all slots of the region before it waits for their answers.
-    async fn ask_slots<T>(
+    /// Queues a call to the region's subtasks on these slots. [`answers`] waits for its results.
+    async fn visit<T: Send + 'static>(
         &self,
-        command: impl Fn(RegionKey, oneshot::Sender<Vec<T>>) -> SlotCommand,
-    ) -> Result<Vec<T>, Error> {
-        let mut answers = Vec::new();
-        for slot in self.slots() {
-            let (reply, answer) = oneshot::channel();
-            let command = command(self.region.key.clone(), reply);
-            self.resources.command(slot, command).await?;
-            answers.push(answer);
+        slots: impl IntoIterator<Item = usize>,
+        call: impl FnMut(&mut Subtask, &mut Vec<T>) -> Result<(), Error> + Clone + Send + 'static,
+    ) -> Result<Vec<oneshot::Receiver<Vec<T>>>, Error> {
+        let mut pending = Vec::new();
+        for slot in slots {
+            let slot = self.resources.slot(slot)?;
+            pending.push(slot.visit(&self.region.key, call.clone()).await?);
         }
-        let mut items = Vec::new();
-        for answer in answers {
-            let stopped = |_| Error::Internal("a slot thread has stopped".to_owned());
-            items.extend(answer.await.map_err(stopped)?);
-        }
-        Ok(items)
+        Ok(pending)
     }
 
     fn slots(&self) -> BTreeSet<usize> {
         let members = self.region.members.values();
         members.map(|member| member.slot).collect()
     }
+}
+
+async fn answers<T>(pending: Vec<oneshot::Receiver<Vec<T>>>) -> Result<Vec<T>, Error> {
+    let stopped = |_| Error::Internal("a slot thread has stopped".to_owned());
+    let answers = try_join_all(pending).await.map_err(stopped)?;
+    Ok(answers.into_iter().flatten().collect())
 }
 
 #[tonic::async_trait]
@@ -241,27 +243,28 @@ impl Execution for SlotExecution {
     }
 
     async fn trigger(&self, barrier: Barrier) -> Result<(), CommandError> {
-        let mut answers = Vec::new();
-        for (&subtask, member) in &self.region.members {
+        let (mut sources, mut slots) = (BTreeSet::new(), BTreeSet::new());
+        for (subtask, member) in &self.region.members {
             if member.is_source {
-                let (reply, answer) = oneshot::channel();
-                let command = SlotCommand::Trigger {
-                    region: self.region.key.clone(),
-                    subtask,
-                    barrier: barrier.clone(),
-                    reply,
-                };
-                self.resources.command(member.slot, command).await?;
-                answers.push((subtask, answer));
+                sources.insert(*subtask);
+                slots.insert(member.slot);
             }
         }
-        for (subtask, answer) in answers {
-            if !answer.await.unwrap_or(false) {
-                let key = self.key();
-                return Err(CommandError::SubtaskEnded { key, subtask });
+        let wanted = sources.clone();
+        let trigger = move |subtask: &mut Subtask, found: &mut Vec<_>| {
+            if !wanted.contains(&subtask.id()) {
+                return Ok(());
             }
+            found.push(subtask.id());
+            subtask.trigger(barrier.clone())
+        };
+        for subtask in answers(self.visit(slots, trigger).await?).await? {
+            sources.remove(&subtask);
         }
-        Ok(())
+        sources.pop_first().map_or(Ok(()), |subtask| {
+            let key = self.key();
+            Err(CommandError::SubtaskEnded { key, subtask })
+        })
     }
 
     async fn complete(&self, checkpoint: CheckpointId) -> Result<u32, CommandError> {
@@ -270,11 +273,11 @@ impl Execution for SlotExecution {
 
     async fn abort(&self, checkpoint: CheckpointId) -> Result<(), CommandError> {
         self.region.note_given_up(checkpoint);
-        for slot in self.slots() {
-            let region = self.region.key.clone();
-            let command = SlotCommand::Aborted { region, checkpoint };
-            self.resources.command(slot, command).await?;
-        }
+        let abort = move |subtask: &mut Subtask, _: &mut Vec<()>| {
+            subtask.checkpoint_aborted(checkpoint);
+            Ok(())
+        };
+        self.visit(self.slots(), abort).await?;
         Ok(())
     }
 
@@ -282,12 +285,11 @@ impl Execution for SlotExecution {
         if self.region.takes_checkpoints() {
             return Ok(Finished::default());
         }
-        let final_snapshot = |region, reply| SlotCommand::FinalSnapshot {
-            region,
-            checkpoint: END_OF_JOB,
-            reply,
+        let snapshot = |subtask: &mut Subtask, snapshots: &mut Vec<_>| {
+            snapshots.push((subtask.id(), subtask.final_snapshot(END_OF_JOB)?));
+            Ok(())
         };
-        for (subtask, operators) in self.ask_slots(final_snapshot).await? {
+        for (subtask, operators) in answers(self.visit(self.slots(), snapshot).await?).await? {
             let flushing = self
                 .region
                 .run_blocking(move || finish_snapshots(operators));

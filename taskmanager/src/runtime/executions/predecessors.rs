@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use futures::stream::BoxStream;
-use tokio::sync::oneshot;
 use weir_common::ids::{CheckpointId, SubtaskId};
 use weir_dataflow::Result;
 use weir_proto::v1;
@@ -14,7 +13,6 @@ use super::registry::Registry;
 use crate::runtime::events::AttemptKey;
 use crate::runtime::region::Region;
 use crate::runtime::resources::Resources;
-use crate::runtime::slot::SlotCommand;
 use crate::runtime::state::handover_error;
 use crate::runtime::subtask::Subtask;
 
@@ -49,14 +47,14 @@ impl LocalPredecessors<'_> {
     ) -> Result<T> {
         let gone = || handover_error(format!("subtask {id} is no longer running"));
         let (region, slot) = self.find(next, id).ok_or_else(gone)?;
-        let (reply, answer) = oneshot::channel();
-        let command = SlotCommand::Visit {
-            region: region.key.clone(),
-            subtask: id,
-            visit: Box::new(move |subtask| drop(reply.send(question(subtask)))),
+        let mut question = Some(question);
+        let ask = move |subtask: &mut Subtask, answers: &mut Vec<T>| {
+            let question = question.take_if(|_| subtask.id() == id);
+            answers.extend(question.map(|question| question(subtask)));
+            Ok(())
         };
-        self.resources.command(slot, command).await?;
-        answer.await.map_err(|_| gone())
+        let answers = self.resources.slot(slot)?.visit(&region.key, ask).await?;
+        answers.await.unwrap_or_default().pop().ok_or_else(gone)
     }
 
     /// The journal that a successor asks for.

@@ -33,10 +33,12 @@ pub fn snapshot_queue(region: &Arc<Region>, subtask: SubtaskId) -> SnapshotQueue
 async fn complete(region: &Arc<Region>, subtask: SubtaskId, snapshot: SubtaskSnapshot) {
     let checkpoint = snapshot.barrier.checkpoint;
     let started = Instant::now();
-    let operators = match region
-        .run_blocking(move || finish_snapshots(snapshot.operators))
-        .await
-    {
+    let finished = {
+        let _permit = region.snapshot_permits.acquire().await;
+        let finish = move || finish_snapshots(snapshot.operators);
+        region.run_blocking(finish).await
+    };
+    let operators = match finished {
         Ok(operators) => operators,
         // A declined checkpoint would only restart the job.
         Err(error) if error.is_fatal() => return region.report_failed(subtask, error),

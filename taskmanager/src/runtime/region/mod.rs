@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use futures::FutureExt;
 use parking_lot::Mutex;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -33,6 +33,9 @@ use checkpoint::{SnapshotQueue, snapshot_queue};
 
 /// How long an ending attempt waits for its tasks and threads.
 pub const TEAR_DOWN_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// Each snapshot that is being completed blocks a thread, and a region can have hundreds of subtasks.
+const CONCURRENT_SNAPSHOTS: usize = 64;
 
 /// A subtask of the region.
 pub struct Member {
@@ -73,6 +76,7 @@ pub struct Region {
     given_up: AtomicU64,
     /// The number of subtasks that are ready to take over.
     caught_up: watch::Sender<usize>,
+    snapshot_permits: Semaphore,
     bring_up: Mutex<Option<JoinHandle<()>>>,
     events: mpsc::Sender<SubtaskEvent>,
     reports: mpsc::Sender<v1::SubtaskReport>,
@@ -113,6 +117,7 @@ impl Region {
             running: AtomicUsize::new(0),
             given_up: AtomicU64::new(0),
             caught_up: watch::Sender::new(0),
+            snapshot_permits: Semaphore::new(CONCURRENT_SNAPSHOTS),
             bring_up: Mutex::new(None),
             events,
             reports,

@@ -24,7 +24,7 @@ use crate::memory::Pools;
 use crate::network::leader::Leader;
 use crate::network::loopback;
 use crate::runtime::meter::kept::KeptMeters;
-use crate::runtime::slot::{Slot, SlotCommand};
+use crate::runtime::slot::Slot;
 use crate::runtime::state::copies::Copies;
 use options::{Hosting, TaskManagerOptions};
 
@@ -81,7 +81,9 @@ impl Resources {
         let workers = options.hosting.worker_config().map(Arc::as_ref);
         let slots = config.slots as usize;
         let pools = Pools::new(config.memory_bytes, slots, workers)?;
-        let slots: std::io::Result<_> = (0..slots).map(Slot::start).collect();
+        let slots: std::io::Result<_> = (0..slots)
+            .map(|index| Slot::start(index, options.clock.clone()))
+            .collect();
         Ok(Arc::new(Self {
             id: identity.id,
             address: identity.address,
@@ -101,16 +103,9 @@ impl Resources {
         }))
     }
 
-    /// Queues a command for a slot's thread.
-    pub async fn command(&self, slot: usize, command: SlotCommand) -> Result<()> {
-        let unknown = || Error::Internal(format!("no slot {slot}"));
-        let sent = self
-            .slots
-            .get(slot)
-            .ok_or_else(unknown)?
-            .send(command)
-            .await;
-        sent.map_err(|error| Error::Internal(error.to_string()))
+    pub fn slot(&self, index: usize) -> Result<&Slot> {
+        let unknown = || Error::Internal(format!("no slot {index}"));
+        self.slots.get(index).ok_or_else(unknown)
     }
 
     /// A channel to another task manager. A worker gets one to its relay instead.

@@ -1,5 +1,6 @@
 //! What a subtask remembers about barriers between their arrival and the end of their snapshots.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use tokio::sync::oneshot;
@@ -15,8 +16,8 @@ pub struct Barriers {
     /// The number of the last snapshot, or 0.
     last: u64,
     has_stopped: bool,
-    /// Barriers that were triggered while a batch of the source was in a Python worker.
-    postponed: Vec<Barrier>,
+    /// The barriers that were triggered at a source, and wait for the rest of a batch or for pending output.
+    triggered: VecDeque<Barrier>,
     /// An unaligned snapshot whose barrier has not arrived on all channels, and where its overtaken rows go.
     unaligned: Option<(Barrier, oneshot::Sender<Recorded>)>,
 }
@@ -26,9 +27,11 @@ impl Barriers {
         CheckpointId(self.last)
     }
 
-    /// Records a snapshot. Later triggers of this or an older checkpoint are ignored.
+    /// Records a snapshot. Triggers of this or an older checkpoint are ignored from now on.
     pub fn record(&mut self, checkpoint: CheckpointId) {
         self.last = checkpoint.0;
+        self.triggered
+            .retain(|barrier| barrier.checkpoint > checkpoint);
     }
 
     /// Whether a barrier that stops the sources has passed.
@@ -73,21 +76,20 @@ impl Barriers {
         }
     }
 
-    pub fn postpone(&mut self, barrier: Barrier) {
-        self.postponed.push(barrier);
+    pub fn trigger(&mut self, barrier: Barrier) {
+        if barrier.checkpoint > self.last() {
+            self.triggered.push_back(barrier);
+        }
     }
 
-    pub fn has_postponed(&self) -> bool {
-        !self.postponed.is_empty()
-    }
-
-    pub fn take_postponed(&mut self) -> Vec<Barrier> {
-        std::mem::take(&mut self.postponed)
+    /// The oldest triggered barrier. It stays queued until its snapshot is [recorded](Self::record).
+    pub fn next_triggered(&self) -> Option<Barrier> {
+        self.triggered.front().cloned()
     }
 
     /// Forgets a checkpoint. An upload that waits for overtaken rows sees its channel close.
     pub fn abort(&mut self, checkpoint: CheckpointId) {
-        self.postponed
+        self.triggered
             .retain(|barrier| barrier.checkpoint != checkpoint);
         self.unaligned
             .take_if(|(barrier, _)| barrier.checkpoint <= checkpoint);

@@ -16,7 +16,7 @@ impl Subtask {
         let has_taken = input.step(step_ms, &mut self.gate_events)?;
         // The cost per batch matters most where state is read.
         if has_taken && self.chain.starts_keyed() {
-            input.merge_small(step_ms, &mut self.gate_events)?;
+            input.merge_small(&mut self.gate_events)?;
         }
         self.handle_gate_events(now_ms)?;
         Ok(has_taken)

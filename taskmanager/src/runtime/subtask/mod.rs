@@ -177,17 +177,18 @@ impl Subtask {
         if self.serve_successors()? || has_written || progress == Progress::Busy {
             return Ok(Progress::Busy);
         }
-        self.chain.outputs.release()?;
+        if self.phase != Phase::HandedOver
+            && let Some(pause) = self.chain.release()?
+        {
+            self.schedule.request_step(pause);
+        }
         Ok(progress)
     }
 
     /// Handles the barriers that do not wait for room in the outputs.
     fn serve_barriers(&mut self, now_ms: i64) -> Result<()> {
         self.tend_pipeline(now_ms)?;
-        if self.barriers.has_postponed() {
-            self.emit_all(now_ms)?;
-            self.poll_source(now_ms)?;
-        }
+        self.inject_barriers(now_ms)?;
         self.overtake(now_ms)
     }
 
@@ -235,12 +236,7 @@ impl Subtask {
         match &self.input {
             Input::Source(_) => self.poll_source(now_ms),
             Input::Channels(_) if self.phase == Phase::Running && self.chain.is_complete() => {
-                self.forward_watermark(i64::MAX, now_ms)?;
-                // If the watermark is held, the next poll comes here again.
-                if self.phase == Phase::Running {
-                    self.end_of_data(true, now_ms)?;
-                }
-                Ok(true)
+                self.complete_input(now_ms).map(|()| true)
             }
             Input::Channels(_) => self.poll_pipeline_and_channels(now_ms),
             Input::Moved => Ok(false),
@@ -284,14 +280,6 @@ impl Subtask {
         self.handle_gate_events(now_ms)
     }
 
-    /// Emits all pending output, even into full outputs. A source needs this, because it cannot queue its events.
-    fn emit_all(&mut self, now_ms: i64) -> Result<()> {
-        while self.is_emitting() {
-            self.emit_more(now_ms)?;
-        }
-        Ok(())
-    }
-
     fn forward_watermark(&mut self, watermark: i64, now_ms: i64) -> Result<()> {
         debug_assert_eq!(self.phase, Phase::Running);
         match self.chain.watermark(watermark, now_ms)? {
@@ -314,6 +302,17 @@ impl Subtask {
     fn announce_idle(&mut self, now_ms: i64) -> Result<()> {
         self.chain.idle(now_ms)?;
         self.chain.outputs.broadcast(&Element::Idle)
+    }
+
+    /// Forwards the final watermark, and then the end of the data. If the watermark is held, the next poll must call this again.
+    fn complete_input(&mut self, now_ms: i64) -> Result<()> {
+        if self.watermark < i64::MAX {
+            self.forward_watermark(i64::MAX, now_ms)?;
+        }
+        if self.phase == Phase::Running {
+            self.end_of_data(true, now_ms)?;
+        }
+        Ok(())
     }
 
     /// Unless the input `is_complete`, the job is being stopped, and the operators must keep what they hold.

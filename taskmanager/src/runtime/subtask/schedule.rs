@@ -9,7 +9,7 @@ const TICK_MS: i64 = 100;
 /// A sleeping subtask still refreshes its metrics and learns of failures.
 const SLEEP_MS: i64 = 1000;
 /// How often a subtask polls while it waits for something other than input.
-const POLL: Duration = Duration::from_millis(20);
+const POLL_MS: i64 = 20;
 
 /// All times are of the monotonic clock.
 #[derive(Default)]
@@ -17,6 +17,8 @@ pub struct Schedule {
     step_ms: Option<i64>,
     tick_ms: Option<i64>,
     was_blocked: bool,
+    /// When an operator has asked for another step.
+    requested_ms: Option<i64>,
     /// Whether the subtask has done no work since the last tick, so that its operators hold nothing back for the next one.
     is_settled: bool,
 }
@@ -24,6 +26,7 @@ pub struct Schedule {
 impl Schedule {
     /// Returns the time since the previous step began.
     pub fn begin_step(&mut self, steady_ms: i64) -> i64 {
+        self.requested_ms = None;
         let previous_ms = self.step_ms.replace(steady_ms);
         previous_ms.map_or(0, |previous_ms| {
             steady_ms.saturating_sub(previous_ms).max(0)
@@ -45,6 +48,12 @@ impl Schedule {
         self.was_blocked
     }
 
+    /// An operator needs another step within this time.
+    pub fn request_step(&mut self, pause: Duration) {
+        let pause_ms = pause.as_micros().div_ceil(1000) as u64;
+        self.requested_ms = Some(self.step_ms().saturating_add_unsigned(pause_ms));
+    }
+
     pub fn is_tick_due(&self) -> bool {
         self.tick_ms
             .is_none_or(|tick_ms| self.step_ms() / TICK_MS > tick_ms / TICK_MS)
@@ -56,17 +65,20 @@ impl Schedule {
 }
 
 impl Subtask {
-    /// The time until the next step is due, after one that found nothing to do.
-    pub fn longest_pause(&self) -> Duration {
-        if self.schedule.was_blocked
+    /// When the next step is due, after one that found nothing to do.
+    pub fn next_step_ms(&self) -> i64 {
+        let step_ms = self.schedule.step_ms();
+        let due_ms = if self.schedule.was_blocked
             || matches!(&self.input, Input::Source(source) if source.is_ahead())
             || self.chain.is_writing()
             || self.handover.is_under_way()
         {
-            return POLL;
-        }
-        let period_ms = if self.can_sleep() { SLEEP_MS } else { TICK_MS };
-        Duration::from_millis(period_ms.abs_diff(self.schedule.step_ms().rem_euclid(period_ms)))
+            step_ms + POLL_MS
+        } else {
+            let period_ms = if self.can_sleep() { SLEEP_MS } else { TICK_MS };
+            step_ms + period_ms - step_ms.rem_euclid(period_ms)
+        };
+        due_ms.min(self.schedule.requested_ms.unwrap_or(i64::MAX))
     }
 
     fn can_sleep(&self) -> bool {

@@ -13,23 +13,8 @@ use crate::runtime::events::{EventKind, OperatorSnapshot, SubtaskSnapshot, milli
 impl Subtask {
     /// Starts a checkpoint at this source. Any error ends the subtask.
     pub fn trigger(&mut self, barrier: Barrier) -> Result<()> {
-        if barrier.checkpoint <= self.barriers.last() {
-            return Ok(());
-        }
-        if self.source_waits_for_python() {
-            self.barriers.postpone(barrier);
-            return Ok(());
-        }
-        self.emit_all(self.clock.now_ms())?;
-        if barrier.drain {
-            self.drain_source(self.clock.now_ms())?;
-        }
-        let stops = barrier.stop_sources;
-        self.snapshot(barrier, 0, false)?;
-        if stops && let Input::Source(source) = &mut self.input {
-            source.operator.stop();
-        }
-        Ok(())
+        self.barriers.trigger(barrier);
+        self.inject_barriers(self.clock.now_ms())
     }
 
     /// Takes the snapshot, forwards the barrier, and passes the rest of the work to the region.

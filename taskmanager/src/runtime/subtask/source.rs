@@ -22,6 +22,8 @@ pub struct SourceInput {
     pub(super) reporter: SourceReporter,
     /// Whether the source is paused until the others of its alignment group catch up.
     is_ahead: bool,
+    /// Whether the job manager was told that a replay has emitted the rows of its round.
+    has_reported_limit: bool,
     /// `None` in a job without checkpoints, which always reads full batches.
     limit: Option<BatchLimit>,
 }
@@ -31,7 +33,7 @@ impl SourceInput {
         info: OperatorInfo,
         operator: Box<SourceOperator>,
         alignment: Option<Arc<AlignedSource>>,
-        has_checkpoints: bool,
+        limit: Option<BatchLimit>,
     ) -> Self {
         Self {
             info,
@@ -41,7 +43,8 @@ impl SourceInput {
             blocked_ms: 0,
             reporter: SourceReporter::default(),
             is_ahead: false,
-            limit: has_checkpoints.then(BatchLimit::default),
+            has_reported_limit: false,
+            limit,
         }
     }
 
@@ -66,11 +69,16 @@ impl SourceInput {
         self.alignment.is_none() && self.operator.can_sleep(self.reading_ms(steady_ms))
     }
 
+    /// Whether a part of the last batch is not emitted yet. No barrier may come now, because the position is already past that batch.
+    fn is_within_batch(&self) -> bool {
+        self.operator.has_rest() || self.operator.waits_for_python()
+    }
+
     /// Returns whether the source must wait for its alignment group. An idle or stopped source never waits, because it must
     /// notice new rows or its end.
     fn align(&mut self, has_ended: bool) -> bool {
         let source = &self.operator;
-        self.is_ahead = !source.waits_for_python()
+        self.is_ahead = !self.is_within_batch()
             && self.alignment.as_ref().is_some_and(|alignment| {
                 let is_passive =
                     has_ended || self.is_idle || source.is_stopped() || source.is_at_limit();
@@ -81,37 +89,44 @@ impl SourceInput {
 }
 
 impl Subtask {
-    /// Reads one batch, and returns whether more may be available. A batch can be emitted in parts. No barrier comes between
-    /// them, because the source's position is already past the whole batch.
+    /// Reads one batch or a part of one, and returns whether more may be available.
     pub(super) fn poll_source(&mut self, now_ms: i64) -> Result<bool> {
         if let Input::Source(source) = &mut self.input
             && source.align(self.phase == Phase::Ended)
         {
             return Ok(false);
         }
-        let mut has_more = self.poll_source_once(now_ms)?;
-        // The rest of a batch starts with a row that must follow the watermark.
-        while matches!(&self.input, Input::Source(source) if source.operator.has_rest()) {
-            self.chain.outputs.release()?;
-            has_more = self.poll_source_once(now_ms)?;
-        }
-        for barrier in self.barriers.take_postponed() {
-            self.trigger(barrier)?;
-        }
+        let has_more = self.poll_source_once(now_ms)?;
+        self.inject_barriers(now_ms)?;
         Ok(has_more)
+    }
+
+    /// Takes the snapshots of the triggered barriers, unless they must wait for pending output or for a Python worker.
+    pub(super) fn inject_barriers(&mut self, now_ms: i64) -> Result<()> {
+        while let Some(barrier) = self.barriers.next_triggered()
+            && !self.is_emitting()
+            && let Input::Source(source) = &mut self.input
+        {
+            if source.is_within_batch() {
+                if !self.poll_source_once(now_ms)? && self.source_waits_for_python() {
+                    break;
+                }
+            } else if barrier.drain && self.phase != Phase::Ended {
+                source.operator.end();
+                self.poll_source_once(now_ms)?;
+            } else {
+                let stops = barrier.stop_sources;
+                self.snapshot(barrier, 0, false)?;
+                if stops && let Input::Source(source) = &mut self.input {
+                    source.operator.stop();
+                }
+            }
+        }
+        Ok(())
     }
 
     pub(super) fn source_waits_for_python(&self) -> bool {
         matches!(&self.input, Input::Source(source) if source.operator.waits_for_python())
-    }
-
-    /// Ends the input at the current position, and emits what the operators hold.
-    pub(super) fn drain_source(&mut self, now_ms: i64) -> Result<()> {
-        if let Input::Source(source) = &mut self.input {
-            source.operator.end();
-        }
-        self.poll_source_once(now_ms)?;
-        self.emit_all(now_ms)
     }
 
     fn poll_source_once(&mut self, now_ms: i64) -> Result<bool> {
@@ -122,12 +137,13 @@ impl Subtask {
             return Ok(false);
         }
         let reading_ms = input.reading_ms(self.schedule.step_ms());
+        // The rest of a batch starts with a row that must follow the last watermark.
+        if input.operator.has_rest() {
+            self.chain.outputs.release()?;
+        }
+        let is_within_batch = input.is_within_batch();
         let source = &mut input.operator;
-        let was_at_limit = source.is_at_limit();
-        if let Some(limit) = &mut input.limit
-            && !source.has_rest()
-            && !source.waits_for_python()
-        {
+        if let Some(limit) = input.limit.as_mut().filter(|_| !is_within_batch) {
             source.limit_rows(limit.next_rows(self.clock.steady_ms()));
         }
         let status = self
@@ -141,18 +157,36 @@ impl Subtask {
         if source.waits_for_python() {
             return Ok(false);
         }
-        let watermark = source.take_watermark(reading_ms);
+        if let Some(watermark) = source.take_watermark(reading_ms)
+            && self.watermark < i64::MAX
+        {
+            self.forward_watermark(watermark, now_ms)?;
+        }
+        // A later poll finds the same status, after the pending output.
+        if self.is_emitting() {
+            return Ok(true);
+        }
+        self.announce_status(status, reading_ms, now_ms)
+    }
+
+    /// Announces changes of idleness and the end of the input. Returns whether more may be available.
+    fn announce_status(
+        &mut self,
+        status: SourceStatus,
+        reading_ms: i64,
+        now_ms: i64,
+    ) -> Result<bool> {
+        let Input::Source(input) = &mut self.input else {
+            return Ok(false);
+        };
+        let (source, is_pending) = (&input.operator, status == SourceStatus::Pending);
         // A source without splits may be about to end. If it were idle, other sources could pass the rows that wait for its final
         // watermark. So it becomes idle only after a poll that found nothing.
-        let was_idle = input.is_idle;
-        let is_idle = (was_idle || status == SourceStatus::Pending) && source.is_idle(reading_ms);
-        let is_complete = !source.is_stopped();
-        let has_reached_limit = source.is_at_limit() && !was_at_limit;
-        input.is_idle = is_idle;
-        if let Some(watermark) = watermark {
-            self.forward_watermark(watermark, now_ms)?;
-            self.emit_all(now_ms)?;
-        }
+        let is_idle = (input.is_idle || is_pending) && source.is_idle(reading_ms);
+        let was_idle = std::mem::replace(&mut input.is_idle, is_idle);
+        let is_stopped = source.is_stopped();
+        let has_reached_limit = is_pending && source.is_at_limit() && !input.has_reported_limit;
+        input.has_reported_limit |= has_reached_limit;
         if is_idle && !was_idle {
             self.announce_idle(now_ms)?;
         }
@@ -160,18 +194,12 @@ impl Subtask {
             self.announce_watermark()?;
         }
         match status {
-            SourceStatus::Emitted => Ok(true),
             // Only the job manager is told, because the operators receive more input in the replay's next round.
-            SourceStatus::Pending if has_reached_limit => self.report_end().map(|()| false),
-            SourceStatus::Pending => Ok(false),
-            SourceStatus::EndOfData => {
-                if is_complete {
-                    self.forward_watermark(i64::MAX, now_ms)?;
-                    self.emit_all(now_ms)?;
-                }
-                self.end_of_data(is_complete, now_ms)?;
-                Ok(true)
-            }
+            SourceStatus::Pending if has_reached_limit => self.report_end()?,
+            SourceStatus::Pending | SourceStatus::Emitted => {}
+            SourceStatus::EndOfData if is_stopped => self.end_of_data(false, now_ms)?,
+            SourceStatus::EndOfData => self.complete_input(now_ms)?,
         }
+        Ok(!is_pending)
     }
 }

@@ -154,7 +154,7 @@ fn source_with_channels<const N: usize>(
         context.info,
         Box::new(operator),
         None,
-        true,
+        Some(Default::default()),
     )));
     let meter = Arc::new(Meter::new(&key.job, "job", "source", id));
     let (events, _) = mpsc::channel(8);
@@ -257,7 +257,7 @@ fn a_source_sleeps_once_no_tick_and_no_idle_timeout_is_pending() {
     let mut pause_at = |now_ms| {
         clock.set(now_ms);
         while subtask.step().unwrap() == Progress::Busy {}
-        (subtask.longest_pause().as_millis(), taken(&mut receiver))
+        (subtask.next_step_ms() - now_ms, taken(&mut receiver))
     };
     assert_eq!(pause_at(20).0, 80);
     assert_eq!(pause_at(500), (100, vec![]));

@@ -69,6 +69,14 @@ impl Operator for Buffering {
     }
 }
 
+fn barrier() -> Barrier {
+    Barrier {
+        checkpoint: CheckpointId(1),
+        role: BarrierRole::default(),
+        ..Barrier::HANDOVER
+    }
+}
+
 /// Runs `operators` and a [`Paging`] on the events, and then triggers a checkpoint. Returns the calls and the output.
 fn run(
     events: Vec<SourceEvent>,
@@ -84,12 +92,7 @@ fn run(
     let (sender, _events) = mpsc::channel(8);
     subtask.events = sender;
     while subtask.step().unwrap() == Progress::Busy {}
-    let barrier = Barrier {
-        checkpoint: CheckpointId(1),
-        role: BarrierRole::default(),
-        ..Barrier::HANDOVER
-    };
-    subtask.trigger(barrier).unwrap();
+    subtask.trigger(barrier()).unwrap();
     let mut output = taken(&mut receiver);
     assert!(output.pop().unwrap().starts_with("Barrier"));
     let calls = calls.lock().clone();
@@ -111,6 +114,39 @@ fn rows_that_a_snapshot_emits_precede_the_next_snapshot_and_the_barrier() {
     let (_, calls, output) = run(vec![row(0, 5)], vec![chained(Buffering(None))]);
     assert_eq!(calls, ["watermark", "process", "emit_more", "snapshot"]);
     assert_eq!(output, ["w5", "5"]);
+}
+
+#[test]
+fn a_source_keeps_pending_output_and_its_barrier_behind_a_full_channel() {
+    let events = (0..20).map(|time| row(0, time)).collect();
+    let (mut subtask, mut receiver) = source(events, &Clock::manual(0));
+    let calls = Calls::default();
+    let paging = chained(Paging {
+        calls: Arc::clone(&calls),
+        pending: None,
+    });
+    subtask.chain = Chain::new(vec![paging], std::mem::take(&mut subtask.chain.outputs));
+    let (sender, _events) = mpsc::channel(8);
+    subtask.events = sender;
+    while subtask.step().unwrap() == Progress::Busy {}
+    assert!(subtask.is_emitting());
+    subtask.trigger(barrier()).unwrap();
+    assert!(!calls.lock().contains(&"snapshot"));
+    let read = calls
+        .lock()
+        .iter()
+        .filter(|call| **call == "process")
+        .count();
+
+    let mut output = Vec::new();
+    for _ in 0..100 {
+        output.extend(taken(&mut receiver));
+        subtask.step().unwrap();
+    }
+    let mut expected =
+        Vec::from_iter((0..20).flat_map(|time| [time.to_string(), format!("w{time}")]));
+    expected.insert(2 * read, format!("{:?}", Element::Barrier(barrier())));
+    assert_eq!(output, expected);
 }
 
 #[cfg(debug_assertions)]
