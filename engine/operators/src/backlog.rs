@@ -165,12 +165,9 @@ impl<P: Producer> Operator for Stateless<P> {
         self.opened()?.emit_all(context.out)
     }
 
-    /// An operator in front may have flushed its buffer for this snapshot.
-    fn snapshot(&mut self, _: CheckpointId, context: &mut Context<'_>) -> Result<SnapshotPart> {
-        let backlog = self.opened()?;
-        backlog.emit_all(context.out)?;
+    fn snapshot(&mut self, _: CheckpointId, _: &mut Context<'_>) -> Result<SnapshotPart> {
         Ok(SnapshotPart {
-            states: backlog.producer.snapshot(),
+            states: self.opened()?.producer.snapshot(),
             deferred: None,
         })
     }

@@ -508,8 +508,6 @@ impl<O: KeyedOperator> Operator for Keyed<O> {
     }
 
     fn snapshot(&mut self, _: CheckpointId, runtime: &mut Runtime<'_>) -> Result<SnapshotPart> {
-        // An operator in front may have flushed its buffer for this snapshot.
-        self.finish_input(runtime)?;
         let mut states = self.lists.clone();
         if let Some(time_ms) = self.event_time_ms {
             let item = Bytes::copy_from_slice(&time_ms.to_be_bytes());
