@@ -25,6 +25,8 @@ const FREED_LATENCY: Duration = Duration::from_millis(400);
 const RECOVERY_FRACTION: f64 = 1.0 / 64.0;
 /// Within this distance of the target, the process is under pressure.
 const NEAR_BYTES: u64 = 128 * MIB;
+/// From this distance on, the memory is observed less often. On a slow stream, that is the most frequent timer of the process.
+const FAR_BYTES: u64 = 768 * MIB;
 /// Each operator evicts on its own, and copies its changes when it does. The margin of the target covers this many operators.
 const COVERED_OPERATORS: u64 = 8;
 /// By how much each further operator lowers the target, up to a quarter of the budget in all.
@@ -144,7 +146,8 @@ impl Governor {
         let (purge_ms, interval_ms) = match target.checked_sub(usage.resident) {
             None => (10, 20),
             Some(..NEAR_BYTES) => (100, 20),
-            Some(_) => (1000, 100),
+            Some(NEAR_BYTES..FAR_BYTES) => (1000, 100),
+            Some(_) => (1000, 400),
         };
         Limits {
             working_sets: within(left, self.budget.working_set_bytes),
