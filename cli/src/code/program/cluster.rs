@@ -72,7 +72,7 @@ impl<'a> Cluster<'a> {
             program,
             options,
             local,
-            jobs: Watcher::new(target.client, local, options.quiet),
+            jobs: Watcher::new(target.client, options.quiet),
             local_slots: target.embedded.map(EmbeddedCluster::slots),
             submissions: Cell::new(0),
             uploaded: RefCell::default(),

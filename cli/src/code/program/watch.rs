@@ -10,7 +10,6 @@ use crate::client::jobs::has_ended;
 use crate::output::terminal::notice;
 
 const POLL_MIN: Duration = Duration::from_millis(5);
-const POLL_MAX_LOCAL: Duration = Duration::from_millis(50);
 const POLL_MAX: Duration = Duration::from_millis(250);
 /// A job that waits for less than this is merely starting.
 const WAIT_NOTICE: Duration = Duration::from_secs(5);
@@ -74,16 +73,14 @@ impl Job {
 pub struct Watcher {
     pub client: Cluster,
     jobs: RefCell<Vec<Job>>,
-    poll_max: Duration,
     quiet: bool,
 }
 
 impl Watcher {
-    pub fn new(client: Cluster, local: bool, quiet: bool) -> Self {
+    pub fn new(client: Cluster, quiet: bool) -> Self {
         Self {
             client,
             jobs: RefCell::default(),
-            poll_max: if local { POLL_MAX_LOCAL } else { POLL_MAX },
             quiet,
         }
     }
@@ -160,7 +157,7 @@ impl Watcher {
     }
 
     async fn pause(&self, started: Instant) {
-        tokio::time::sleep((started.elapsed() / 20).clamp(POLL_MIN, self.poll_max)).await;
+        tokio::time::sleep((started.elapsed() / 20).clamp(POLL_MIN, POLL_MAX)).await;
     }
 }
 

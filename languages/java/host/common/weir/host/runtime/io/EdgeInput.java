@@ -133,6 +133,7 @@ public final class EdgeInput implements StreamTaskInput<Object> {
     bytes = chunk.bytes();
     channel = chunk.channel();
     position = 0;
+    view.setBuffer(bytes);
     prefetching = prefetch.isWanted();
     return true;
   }
@@ -143,7 +144,8 @@ public final class EdgeInput implements StreamTaskInput<Object> {
 
   private StreamElement readElement() throws IOException {
     int length = peekHeader();
-    view.setBuffer(bytes, position + Integer.BYTES, length);
+    // Setting the buffer for each record would cost a write barrier with a memory fence.
+    view.skipBytes(position + Integer.BYTES - view.getPosition());
     position += Integer.BYTES + length;
     StreamElement element;
     try {
@@ -151,8 +153,8 @@ public final class EdgeInput implements StreamTaskInput<Object> {
     } catch (EOFException cause) {
       throw brokenSerializer("more", cause);
     }
-    if (view.available() > 0) {
-      throw brokenSerializer("fewer", null);
+    if (view.getPosition() != position) {
+      throw brokenSerializer(view.getPosition() > position ? "more" : "fewer", null);
     }
     return element;
   }
