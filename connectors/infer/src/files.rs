@@ -87,7 +87,7 @@ fn from_text(table: &mut Table, files: &[ListedFile<'_>], sampler: &Sampler) -> 
     if heads.iter().any(|head| !head.is_whole) {
         table.note("Inferred from the start of the data. Later records may need wider types, or have other fields, which are not read.");
     }
-    let texts = text::decode(table, &heads)?;
+    let texts = text::decode(table, heads)?;
     text::infer(table, &texts)?;
     Ok(files.len())
 }

@@ -50,7 +50,7 @@ impl Envelope {
         let names = self.rows.iter().filter(|_| has_rows);
         let values = names.filter_map(|name| event.get(name));
         let rows = values.flat_map(|value| match value {
-            Json::Array(rows) => rows.as_slice(),
+            Json::Array(rows) => &rows[..],
             row => std::slice::from_ref(row),
         });
         rows.filter(|row| matches!(row, Json::Object(_))).collect()
@@ -167,7 +167,7 @@ type Fields<'a> = Vec<(&'a str, Vec<&'a Json<'a>>)>;
 
 fn fields_of<'a>(objects: &[&'a Json<'a>]) -> Fields<'a> {
     let fields = objects.iter().copied().flat_map(|object| match object {
-        Json::Object(fields) => fields.as_slice(),
+        Json::Object(fields) => &fields[..],
         _ => &[],
     });
     by_name(fields.map(|(name, value)| (&**name, value)))
@@ -203,7 +203,7 @@ fn type_of<'a>(
         }
         Some(Json::Array(_)) => {
             let elements = values.iter().copied().flat_map(|array| match array {
-                Json::Array(elements) => elements.as_slice(),
+                Json::Array(elements) => &elements[..],
                 _ => &[],
             });
             LogicalType::Array(element(type_of(

@@ -72,21 +72,25 @@ impl Text {
 }
 
 /// Decodes the files, and sets the table's charset if they need one.
-pub fn decode(table: &mut Table, heads: &[Head]) -> Result<Vec<Text>> {
+pub fn decode(table: &mut Table, heads: Vec<Head>) -> Result<Vec<Text>> {
     if table.option(CHARSET).is_none()
-        && let Some(charset) = guess_charset(heads)?
+        && let Some(charset) = guess_charset(&heads)?
     {
         table.propose(CHARSET, charset);
         table.note(format!("The text is not UTF-8, and {charset} is a guess. Change '{CHARSET}' if letters look wrong."));
     }
     let name = table.option(CHARSET).unwrap_or_default();
     let encoding = Encoding::for_label(name.as_bytes()).unwrap_or(UTF_8);
-    let texts = heads.iter().map(|head| {
+    let texts = heads.into_iter().map(|head| {
         // A byte order mark overrides the charset, as in the connector.
         let (content, ..) = encoding.decode(&head.bytes);
+        let mut content = content.replace("\r\n", "\n");
+        if content.contains('\r') {
+            content = content.replace('\r', "\n");
+        }
         Text {
-            url: Some(head.url.clone()),
-            content: content.replace("\r\n", "\n").replace('\r', "\n"),
+            url: Some(head.url),
+            content,
             is_whole: head.is_whole,
         }
     });

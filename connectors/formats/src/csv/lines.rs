@@ -38,7 +38,7 @@ impl CsvLines {
                 break;
             };
             rest = next;
-            let fields = (0..split.len()).filter_map(|index| split.get(index));
+            let fields = (0..split.len()).map(|index| split.get(index).unwrap_or_default());
             let fields: Vec<String> = fields.map(str::to_owned).collect();
             if !matches!(fields.as_slice(), [only] if only.trim().is_empty()) {
                 read.lines.push(CsvLine { start, fields });

@@ -6,15 +6,15 @@ use super::parser::{Parsed, Parser, Token};
 
 const MAX_DEPTH: usize = 16;
 
-/// A value, as far as it determines a type.
+/// A value, as far as it determines a type. A sample has millions, so they have no spare capacity.
 #[derive(Debug)]
 pub enum Json<'a> {
     Null,
     Boolean,
     Number(&'a str),
     Text(Cow<'a, str>),
-    Array(Vec<Json<'a>>),
-    Object(Vec<(Cow<'a, str>, Json<'a>)>),
+    Array(Box<[Json<'a>]>),
+    Object(Box<[(Cow<'a, str>, Json<'a>)]>),
     /// An object or array that is nested too deeply.
     Deep,
 }
@@ -106,7 +106,7 @@ fn value<'a>(parser: &mut Parser<'a>, depth: usize) -> Parsed<Json<'a>> {
                 elements.push(value(parser, depth + 1)?);
                 Ok(())
             })?;
-            Ok(Json::Array(elements))
+            Ok(Json::Array(elements.drain(..).collect()))
         }
         b'{' => {
             let mut fields = Vec::new();
@@ -117,7 +117,7 @@ fn value<'a>(parser: &mut Parser<'a>, depth: usize) -> Parsed<Json<'a>> {
                 fields.push((name, value(parser, depth + 1)?));
                 Ok(())
             })?;
-            Ok(Json::Object(fields))
+            Ok(Json::Object(fields.drain(..).collect()))
         }
         _ => parser.number().map(|(number, _)| Json::Number(number)),
     }
