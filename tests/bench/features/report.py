@@ -57,7 +57,9 @@ def markdown(outcomes: Sequence[Outcome]) -> str:
     for shape in dict.fromkeys(it.shape for it in outcomes):
         if ratios := [it.ratio for it in outcomes if it.shape == shape and it.ratio]:
             below = ", ".join(f"{sum(ratio < limit for ratio in ratios)} below {limit}" for limit in (3, 5))
-            lines.append(f"{shape}: {len(ratios)} ratios, median {statistics.median(ratios):.1f}, geometric mean {statistics.geometric_mean(ratios):.1f}, {below}")
+            lines.append(
+                f"{shape}: {len(ratios)} ratios, median {statistics.median(ratios):.1f}, geometric mean {statistics.geometric_mean(ratios):.1f}, {below}"
+            )
     lines += [f"{it.feature} ({it.shape}) costs {it.growth:.1f} times as much per row at ten times the size" for it in outcomes if (it.growth or 0) > 2]
     lines += [f"{it.feature} ({it.shape}) failed on {engine}: {text}" for it in outcomes for engine, text in it.failures.items()]
     return "\n".join(lines)

@@ -119,7 +119,13 @@ def cases(services: Services) -> list[Case]:
         # Flink needs a compiled class for this format.
         Store("formats/protobuf", protobuf, whole_topic, runs_on_flink=False),
         Store("connectors/kafka", lambda place, _: {**topic(place), "format": "json"}, whole_topic),
-        Store("connectors/upsert-kafka", lambda place, _: {**topic(place, "upsert-kafka"), "key.format": "json", "value.format": "json"}, bounded, key="id", divisor=2),
+        Store(
+            "connectors/upsert-kafka",
+            lambda place, _: {**topic(place, "upsert-kafka"), "key.format": "json", "value.format": "json"},
+            bounded,
+            key="id",
+            divisor=2,
+        ),
         jdbc,
         Store("connectors/iceberg", iceberg, None),
         Store("connectors/kinesis", kinesis, {"source.init.position": "TRIM_HORIZON"}, runs_on_flink=False, divisor=20),
