@@ -14,7 +14,6 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 import functions
-import queries
 import stores
 from case import Case, Script
 from checksum import checksum, compare, describe
@@ -23,6 +22,8 @@ from engines import Failure, Flink, Weir
 from interfaces import Interface, Interfaces
 from report import Outcome, markdown
 from services import Services
+
+import queries
 
 INTERFACE_DIVISOR = 5
 

@@ -8,9 +8,8 @@ from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
-from flink import cpu_seconds, free_port, http, wait_for
-
 from engines import Failure, Flink, Usage, Weir, measure
+from flink import cpu_seconds, free_port, http, wait_for
 
 ROOT = Path(__file__).parents[3]
 PYTHON_CLIENT = """

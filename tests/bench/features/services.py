@@ -68,7 +68,7 @@ class Services(ExitStack):
                 "ICEBERG_WAREHOUSE": f"file://{self.directory}/output",
             }
             script = SCRIPTS / f"{service}.sh"
-            self.callback(subprocess.run, [script, "stop"], env=environment, stdout=subprocess.DEVNULL)
+            self.callback(lambda: subprocess.run([script, "stop"], env=environment, stdout=subprocess.DEVNULL))
             subprocess.run([script, "start"], env=environment, stdout=subprocess.DEVNULL, check=True)
         return self.ports[service]
 
