@@ -7,11 +7,9 @@ use weir_common::settings::{
     ALLOW_CHANGED_EXPRESSIONS, ALLOW_CHANGED_FILTERS, ALLOW_CHANGED_FUNCTIONS,
     ALLOW_CHANGED_SOURCES, ALLOWANCES, Setting,
 };
-use weir_layout::wording::contrasted;
 use weir_proto::v1;
 
 use crate::definition::{Cause, Doubt};
-use crate::fingerprint::differs;
 
 /// The advice in a refusal that `allow_non_restored_state` would lift.
 pub(crate) const WAY_TO_DROP: &str = "to drop this state, pass '--allow-non-restored-state' or set \
@@ -97,8 +95,10 @@ impl fmt::Display for Change {
         match self {
             Self::Filter => f.write_str("a filter before it changed"),
             Self::Source { was, is } => write!(f, "it read {was} and now reads {is}"),
+            Self::Expression { column, was, is } if was == is => {
+                write!(f, "column {column} is now another {is}")
+            }
             Self::Expression { column, was, is } => {
-                let [was, is] = contrasted(was, is);
                 write!(f, "column {column} was {was} and is now {is}")
             }
             Self::Argument { was, is } => write!(f, "accumulator '{was}' is now '{is}'"),
@@ -118,32 +118,12 @@ impl Change {
         self.setting().get(&graph.options)
     }
 
-    /// Changes of the data that a source reads and of Python functions. Snapshots of earlier releases record neither.
-    pub fn of_origins_and_functions(
-        old: &v1::OperatorDescription,
-        new: &v1::OperatorDescription,
-    ) -> Vec<Self> {
-        let mut changes = Vec::new();
-        // Positions are stored by topic or stream, so a list of them may grow and shrink.
-        let overlaps = old
-            .origins
-            .iter()
-            .any(|origin| new.origins.contains(origin));
-        if !old.origins.is_empty() && !new.origins.is_empty() && !overlaps {
-            changes.push(Self::Source {
-                was: old.origins.join(", "),
-                is: new.origins.join(", "),
-            });
-        }
-        for (name, was) in &old.python_functions {
-            if new
-                .python_functions
-                .get(name)
-                .is_some_and(|is| differs(was, is))
-            {
-                changes.push(Self::Function(name.clone()));
-            }
-        }
-        changes
+    /// Positions are stored by topic or stream, so a list of them may grow and shrink.
+    pub fn of_origins(old: &[String], new: &[String]) -> Option<Self> {
+        let overlaps = old.iter().any(|origin| new.contains(origin));
+        (!old.is_empty() && !new.is_empty() && !overlaps).then(|| Self::Source {
+            was: old.join(", "),
+            is: new.join(", "),
+        })
     }
 }

@@ -1,7 +1,7 @@
 //! Reports what a restore would do with each operator's state, by the rules of [`crate::fit`].
 
 use weir_connectors_api::ConnectorRegistry;
-use weir_layout::compare::{Refusal, changes, check_operator};
+use weir_layout::compare::Refusal;
 use weir_layout::describe::find;
 use weir_proto::v1;
 
@@ -26,7 +26,8 @@ pub fn fates(
         return Ok(crate::hosted::fates(graph, manifest));
     }
     let wanted = describe(graph, connectors).map_err(|error| error.to_string())?;
-    let matching = Matching::new(graph, &wanted, manifest).map_err(|error| error.to_string())?;
+    let matching =
+        Matching::new(graph, &wanted, manifest, connectors).map_err(|error| error.to_string())?;
     let is_listed = |new: &&v1::OperatorDescription| {
         !new.tables.is_empty() || matches!(new.kind.as_str(), "source" | "sink")
     };
@@ -130,14 +131,10 @@ fn fate(
         let reason = format!("{}: {start}", successor.obstacles());
         return (Verdict::Rebuild, reason);
     }
-    let renamed = successor.renamed.as_ref();
-    let Some(old) = renamed.or_else(|| find(&manifest.descriptions, old_uid)) else {
-        return (Verdict::Keep, "it is the same operator".to_owned());
-    };
-    match check_operator(old, new) {
-        Err(refusal) => (Verdict::Rebuild, refusal),
-        Ok(migration) if migration.is_identity() => (Verdict::Keep, why_kept(old, successor)),
-        Ok(_) => (Verdict::Migrate, changes(old, new)),
+    match (&successor.migration, find(&manifest.descriptions, old_uid)) {
+        (Some(changes), _) => (Verdict::Migrate, changes.clone()),
+        (None, Some(old)) => (Verdict::Keep, why_kept(old, successor)),
+        (None, None) => (Verdict::Keep, "it is the same operator".to_owned()),
     }
 }
 

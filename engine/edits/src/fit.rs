@@ -1,5 +1,6 @@
 //! Whether a job can start from a snapshot. Pure; asked before anything runs.
 
+mod earlier;
 mod edit;
 mod handover;
 mod parts;
@@ -17,12 +18,11 @@ use weir_proto::v1::edit_verdict::Kind as VerdictKind;
 use crate::change::{WAY_TO_DROP, allowances};
 use crate::describe::describe;
 use crate::hosted;
-use crate::matching::Matching;
-use crate::upgrade::{
-    add_migration, add_normalization, may_need_earlier_batch_plan, plan_updates, refuse_batch_plan,
-};
+use crate::matching::{Matching, Scope};
+use crate::upgrade::may_need_earlier_batch_plan;
+use earlier::{add_migration, add_normalization, plan_updates, refuse_batch_plan};
 pub use edit::Edit;
-use handover::{add_resumed_positions, forget_replaced_sinks, rename_operators};
+use handover::{add_resumed_positions, forget_plan, forget_replaced_sinks, rename_operators};
 pub(crate) use parts::has_state;
 use parts::lost;
 pub use parts::{REPLAY_UID_PREFIX, involves_hosted_operators};
@@ -39,7 +39,13 @@ pub fn fit(
     allow_non_restored_state: bool,
     connectors: ConnectorRegistry,
 ) -> Result<v1::Manifest, Problem> {
-    let assigned = assign_state(graph, manifest, allow_non_restored_state, connectors);
+    let assigned = assign_state(
+        graph,
+        manifest,
+        allow_non_restored_state,
+        connectors,
+        Scope::All,
+    );
     assigned.map(|(manifest, _)| manifest).map_err(problem)
 }
 
@@ -50,29 +56,24 @@ pub fn judge(
     allow_non_restored_state: bool,
     connectors: ConnectorRegistry,
 ) -> Result<Edit, Problem> {
-    let assigned = assign_state(graph, manifest, allow_non_restored_state, connectors);
+    let assigned = assign_state(
+        graph,
+        manifest,
+        allow_non_restored_state,
+        connectors,
+        Scope::All,
+    );
     assigned.map(|(_, edit)| edit).map_err(problem)
 }
 
 /// Whether the edit would be exact if no setting, table option or other parameter had changed.
 pub fn differs_only_in_parameters(
     graph: &v1::JobGraph,
-    mut manifest: v1::Manifest,
+    manifest: v1::Manifest,
     connectors: ConnectorRegistry,
 ) -> bool {
-    for definition in manifest
-        .descriptions
-        .iter_mut()
-        .flat_map(|description| &mut description.definition)
-    {
-        (definition.parameters, definition.user_code_parameters) = (None, None);
-        for feed in &mut definition.feeds {
-            (feed.parameters, feed.step_parameters) = (None, Vec::new());
-        }
-    }
-    let verdict = judge(graph, manifest, false, connectors)
-        .ok()
-        .and_then(|edit| edit.verdict);
+    let assigned = assign_state(graph, manifest, false, connectors, Scope::Query);
+    let verdict = assigned.ok().and_then(|(_, edit)| edit.verdict);
     verdict.is_some_and(|verdict| verdict.kind() == VerdictKind::Exact)
 }
 
@@ -98,6 +99,7 @@ fn assign_state(
     mut manifest: v1::Manifest,
     allow_non_restored_state: bool,
     connectors: ConnectorRegistry,
+    scope: Scope,
 ) -> Result<(v1::Manifest, Edit), Refusal> {
     if graph.hosted.is_some() || is_hosted(&manifest) {
         return Ok((
@@ -113,8 +115,8 @@ fn assign_state(
     }
     forget_replaced_sinks(graph, &mut manifest);
     let wanted = describe(graph, connectors).map_err(|error| error.to_string())?;
-    let mut matching =
-        Matching::new(graph, &wanted, &manifest).map_err(|error| error.to_string())?;
+    let mut matching = Matching::of(graph, &wanted, &manifest, connectors, scope)
+        .map_err(|error| error.to_string())?;
     let with_migration = |refusal| add_migration(refusal, graph, &manifest, &matching);
     refuse_other_job(&manifest, &matching).map_err(with_migration)?;
     refuse_batch_plan(
@@ -143,6 +145,7 @@ fn assign_state(
         involves_hosted_operators(graph, &manifest),
     );
     rename_operators(&mut manifest, &matching);
+    forget_plan(&mut manifest, &wanted);
     hosted::fit_connectors(graph, &mut manifest)?;
     add_resumed_positions(graph, &mut manifest);
     Ok((manifest, edit))

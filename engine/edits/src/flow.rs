@@ -8,7 +8,7 @@ use weir_layout::united;
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
 
-use crate::definition::{Definition, of_expression, union};
+use crate::definition::of_expression;
 use crate::meaning::{self, decode, is_described, local_keys};
 use crate::stage::{Feed, Input, Stage};
 
@@ -41,7 +41,6 @@ struct Link<'a> {
 #[derive(Clone)]
 struct Stream {
     schema: SchemaRef,
-    columns: Vec<Definition>,
     feeds: Vec<Feed>,
     /// Set after the LOCAL phase of an aggregation: its key columns. The stream then stands for the input of that phase.
     local_keys: Option<Vec<u32>>,
@@ -89,14 +88,6 @@ impl<'a> Flow<'a> {
 
     pub fn operator(&self, index: usize) -> &'a v1::Operator {
         self.nodes[index].operator
-    }
-
-    /// The operator before one that has a single incoming link.
-    pub fn only_input(&self, index: usize) -> Option<usize> {
-        match self.nodes[index].links.as_slice() {
-            [link] => Some(link.from),
-            _ => None,
-        }
     }
 
     /// Whether an operator emits updates or deletions.
@@ -186,7 +177,7 @@ impl<'a> Flow<'a> {
             (Kind::WindowAggregate(spec), Some(keys)) => spec.key_columns.clone_from(keys),
             _ => {}
         }
-        let input = |stream: Stream| Input::new(&stream.schema, stream.columns, stream.feeds);
+        let input = |stream: Stream| Input::new(&stream.schema, stream.feeds);
         Stage::new(
             index,
             node.operator,
@@ -200,7 +191,6 @@ impl Stream {
     fn empty() -> Self {
         Self {
             schema: SchemaRef::new(Schema::empty()),
-            columns: Vec::new(),
             feeds: Vec::new(),
             local_keys: None,
         }
@@ -210,11 +200,6 @@ impl Stream {
     fn over(mut self, edge: &v1::Edge) -> Result<Self> {
         if self.local_keys.is_none() {
             self.schema = decode(&edge.schema)?;
-        }
-        let width = self.schema.fields().len();
-        self.columns.resize(width, Definition::default());
-        for feed in &mut self.feeds {
-            feed.columns.resize(width, Definition::default());
         }
         Ok(self)
     }
@@ -251,17 +236,10 @@ fn merged(mut branches: Vec<Stream>) -> Result<Stream> {
         )));
     }
     let last = branches.last().cloned().unwrap_or_else(Stream::empty);
-    let column = |at: usize| {
-        let columns = branches
-            .iter()
-            .map(|branch| branch.columns.get(at).cloned().unwrap_or_default());
-        union(&columns.collect::<Vec<_>>())
-    };
     Ok(Stream {
         schema: branches.iter().fold(last.schema.clone(), |schema, branch| {
             united(&schema, &branch.schema)
         }),
-        columns: (0..last.columns.len()).map(column).collect(),
         feeds: branches
             .into_iter()
             .flat_map(|branch| branch.feeds)
@@ -270,18 +248,9 @@ fn merged(mut branches: Vec<Stream>) -> Result<Stream> {
     })
 }
 
-/// One definition for each field, with its type.
-fn fitted(mut columns: Vec<Definition>, schema: &Schema) -> Vec<Definition> {
-    columns.resize(schema.fields().len(), Definition::default());
-    let pairs = columns.into_iter().zip(schema.fields());
-    pairs
-        .map(|(column, field)| column.of_type(field.data_type()))
-        .collect()
-}
-
 fn emitted(stage: &Stage<'_>, is_updating: bool) -> Result<Stream> {
     let schema = decode(&stage.operator.output_schema)?;
-    let columns = fitted(stage.output(), &schema);
+    let columns = stage.output()?;
     let pushed = match &stage.kind {
         Kind::Source(source) => source.filter.as_ref(),
         _ => None,
@@ -289,18 +258,13 @@ fn emitted(stage: &Stage<'_>, is_updating: bool) -> Result<Stream> {
     let feed = Feed {
         from: stage.index,
         source_filter: pushed.map(|filter| of_expression(Some(filter), &columns)),
-        filters: Vec::new(),
-        steps: Vec::new(),
-        step_definitions: Vec::new(),
         doubts: stage.doubts.clone(),
-        step_operators: Vec::new(),
-        other_operators: Vec::new(),
-        columns: columns.clone(),
+        columns,
         is_updating,
+        ..Feed::default()
     };
     Ok(Stream {
         schema,
-        columns,
         feeds: vec![feed],
         local_keys: None,
     })
@@ -313,14 +277,6 @@ fn passed(index: usize, node: &Node<'_>, mut stream: Stream) -> Result<Stream> {
         return Ok(stream);
     }
     stream.schema = decode(&node.operator.output_schema)?;
-    let width = stream.schema.fields().len();
-    let output = |input: &[Definition]| {
-        fitted(
-            meaning::stateless_output(node.kind, input, width),
-            &stream.schema,
-        )
-    };
-    stream.columns = output(&stream.columns);
     for feed in &mut stream.feeds {
         if let Kind::Calc(v1::Calc {
             filter: Some(filter),
@@ -328,16 +284,17 @@ fn passed(index: usize, node: &Node<'_>, mut stream: Stream) -> Result<Stream> {
         }) = node.kind
         {
             let filter = of_expression(Some(filter), &feed.columns);
-            feed.filters.extend_from_slice(filter.conjuncts());
+            feed.filters.extend(filter.conjuncts());
         }
-        if let Some(step) = meaning::step(node.kind, &feed.columns) {
-            feed.steps.push(step.text().to_owned());
-            feed.step_definitions.push(step);
+        let (columns, step) =
+            meaning::passed(node.kind, &feed.columns, &stream.schema, &feed.steps)?;
+        if let Some(step) = step {
+            feed.steps.push(step);
             feed.step_operators.push(index);
         } else {
             feed.other_operators.push(index);
         }
-        feed.columns = output(&feed.columns);
+        feed.columns = columns;
         // The others pass on each branch of a UNION ALL as it is.
         if matches!(node.kind, Kind::ChangelogConversion(_)) {
             feed.is_updating = node.is_updating;

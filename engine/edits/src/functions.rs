@@ -1,4 +1,4 @@
-//! Records which user-defined functions compute the values that an operator holds, and the retractions that reach it.
+//! Finds which user-defined functions compute the values that an operator holds, and the retractions that reach it.
 //!
 //! A retraction must equal the row that it removes. After such a function has changed, it no longer
 //! does. Likewise, a changed aggregate function may not understand its stored accumulators.
@@ -6,33 +6,68 @@
 use std::collections::{BTreeMap, HashMap};
 
 use weir_proto::v1;
+use weir_proto::v1::expression_node::{self, literal};
 use weir_proto::v1::operator::Kind;
 
 use crate::fingerprint::{Fingerprints, differs, fingerprint};
 use crate::meaning::{keeps_no_rows, used_columns};
 use crate::stage::Stage;
 
-/// The entries of `OperatorDescription.definitions` that [`limitations`] compares.
-pub(crate) fn entries(stage: &Stage<'_>) -> BTreeMap<String, String> {
-    let functions = held(stage).into_iter();
-    functions.map(|(name, code)| (key(&name), code)).collect()
+/// The names of the functions whose code has changed.
+pub(crate) fn changed<'a>(
+    old: &'a Fingerprints,
+    new: &'a Fingerprints,
+) -> impl Iterator<Item = &'a String> {
+    let all = old.iter();
+    let changed = all.filter(|(name, was)| new.get(*name).is_some_and(|is| differs(was, is)));
+    changed.map(|(name, _)| name)
 }
 
-/// One clause for each function that has changed since it computed what `old` holds.
-pub(crate) fn limitations(stage: &Stage<'_>, old: &v1::OperatorDescription) -> Vec<String> {
-    let changed = held(stage).into_iter().filter(|(name, is)| {
-        // Earlier releases recorded only the functions that compute retractions.
-        let was = old.definitions.get(&key(name));
-        was.or_else(|| old.python_functions.get(name))
-            .is_some_and(|was| differs(was, is))
-    });
-    changed
-        .map(|(name, _)| format!("the new code of function '{name}' applies only to new changes"))
-        .collect()
-}
-
-fn key(function: &str) -> String {
-    format!("code of {function}")
+/// Gives each function of `old` that `new` has under another name that name.
+pub(crate) fn follow_renames(old: &mut v1::JobGraph, new: &v1::JobGraph) {
+    let all = |graph: &v1::JobGraph| -> Fingerprints {
+        let operators = graph.vertices.iter().flat_map(|vertex| &vertex.chain);
+        operators.flat_map(fingerprints).collect()
+    };
+    let (before, mut added) = (all(old), all(new));
+    let mut removed = before.clone();
+    removed.retain(|name, _| !added.contains_key(name));
+    added.retain(|name, _| !before.contains_key(name));
+    let mut names = BTreeMap::new();
+    for (name, was) in removed {
+        let same = added.iter().find(|(_, is)| !differs(&was, is));
+        let same = same.map(|(new_name, _)| new_name.clone());
+        let taken = same.and_then(|new_name| added.remove_entry(&new_name));
+        names.extend(taken.map(|(new_name, _)| (name, new_name)));
+    }
+    let operators = old.vertices.iter_mut().flat_map(|vertex| &mut vertex.chain);
+    let mut kinds = Vec::from_iter(operators.flat_map(|operator| &mut operator.kind));
+    // See `AggregateCall.python`.
+    let mut labels = BTreeMap::new();
+    for function in kinds
+        .iter_mut()
+        .flat_map(|kind| kind.python_functions_mut())
+    {
+        if let Some(name) = names.get(&function.name) {
+            let [was, is] =
+                [&function.name, name].map(|name| format!("{name} {}", function.result_type));
+            labels.insert(was, is);
+            function.name.clone_from(name);
+        }
+    }
+    for kind in kinds {
+        let Kind::Calc(calc) = kind else { continue };
+        let projection = calc.projection.iter_mut().flat_map(|item| &mut item.expr);
+        let expressions = projection.flat_map(|expr| &mut expr.expression);
+        for node in expressions.flat_map(|expression| &mut expression.nodes) {
+            if let Some(expression_node::Kind::Literal(constant)) = &mut node.kind
+                && let Some(literal::Value::Text(text)) = &mut constant.value
+                && let Some(label) = labels.get(text.as_str())
+            {
+                text.clone_from(label);
+            }
+        }
+    }
 }
 
 /// The functions that have computed or selected what is in a stage's state, or in a sink that revises its rows.
@@ -40,8 +75,7 @@ pub(crate) fn held(stage: &Stage<'_>) -> Fingerprints {
     let holds_results = match &stage.kind {
         Kind::Source(_) => false,
         Kind::Sink(sink) => {
-            let is_updating = stage.feeds().any(|(_, feed)| feed.is_updating);
-            !keeps_no_rows(sink) && (is_updating || !sink.primary_key.is_empty())
+            !keeps_no_rows(sink) && (stage.has_updating_input() || !sink.primary_key.is_empty())
         }
         _ => true,
     };
@@ -64,10 +98,10 @@ pub(crate) fn held(stage: &Stage<'_>) -> Fingerprints {
     functions
 }
 
-/// Fills in `python_functions`.
-pub(crate) fn record(graph: &v1::JobGraph, descriptions: &mut [v1::OperatorDescription]) {
+/// By the UID of each operator, the functions that compute the retractions that reach it.
+pub(crate) fn retracting(graph: &v1::JobGraph) -> HashMap<&str, Fingerprints> {
     let mut by_vertex: HashMap<u32, Fingerprints> = HashMap::new();
-    let mut by_operator: HashMap<&str, &v1::Vertex> = HashMap::new();
+    let mut by_operator = HashMap::new();
     for vertex in &graph.vertices {
         let inputs = graph.row_edges().filter(|it| it.target_vertex == vertex.id);
         let head = vertex.chain.first().filter(|head| {
@@ -86,14 +120,15 @@ pub(crate) fn record(graph: &v1::JobGraph, descriptions: &mut [v1::OperatorDescr
             let updated = vertex.chain.first().filter(|_| !edge.append_only);
             functions.extend(updated.into_iter().flat_map(fingerprints));
         }
-        by_operator.extend(vertex.chain.iter().map(|it| (it.uid.as_str(), vertex)));
+        by_operator.extend(
+            vertex
+                .chain
+                .iter()
+                .map(|it| (it.uid.as_str(), functions.clone())),
+        );
         by_vertex.insert(vertex.id, functions);
     }
-    for description in descriptions {
-        let vertex = by_operator.get(description.operator_uid.as_str());
-        let functions = vertex.and_then(|it| by_vertex.get(&it.id));
-        description.python_functions = functions.cloned().into_iter().flatten().collect();
-    }
+    by_operator
 }
 
 fn fingerprints(operator: &v1::Operator) -> impl Iterator<Item = (String, String)> {
@@ -180,6 +215,7 @@ mod tests {
             let summary = |code: &str| {
                 let snapshot = v1::Manifest {
                     descriptions: crate::describe_state(&job("old", &last)).unwrap(),
+                    graph: prost::Message::encode_to_vec(&job("old", &last)),
                     ..Default::default()
                 };
                 let edit = crate::judge(
@@ -189,9 +225,7 @@ mod tests {
                     weir_connectors_api::ConnectorRegistry::EMPTY,
                 )
                 .unwrap();
-                let summary = edit.verdict.unwrap().summary;
-                assert_eq!(edit.changes_values, summary == clause);
-                summary
+                edit.verdict.unwrap().summary
             };
             assert_eq!(summary("old"), "", "{last:?}");
             assert_eq!(summary("new"), expected, "{last:?}");

@@ -1,7 +1,7 @@
 //! Decides which operator of a job takes the state of each operator in a snapshot, and what that means for the results.
 //!
 //! It follows the job from its sources. An operator continues an old one that had the same subject and the same predecessors,
-//! and a column continues the one with the same definition. Snapshots without definitions are matched by [`legacy`].
+//! and a column continues the one with the same shape.
 
 mod arguments;
 mod columns;
@@ -10,17 +10,18 @@ mod doubts;
 mod feeds;
 mod jars;
 mod late_rows;
-mod legacy;
-mod lineage;
 mod pairing;
+mod previous;
 mod rename;
 mod replacement;
 mod sink;
 mod source;
 mod state;
+mod unplanned;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
+use weir_connectors_api::ConnectorRegistry;
 use weir_dataflow::Result;
 use weir_layout::compare::{Refusal, check_operator};
 use weir_layout::describe::find;
@@ -29,12 +30,19 @@ use weir_proto::v1::operator::Kind;
 
 use crate::change::Change;
 use crate::definition::Doubt;
+use crate::fingerprint::Fingerprints;
 use crate::flow::Flow;
-use crate::stage::Stage;
+use crate::functions::{self, follow_renames, held};
+use crate::meaning::keeps_no_rows;
+use crate::parameters::JobParameters;
+use crate::stage::{Feed, Stage};
+use crate::stored::masked;
+use crate::upgrade::{comparable_graph, may_lack_null_rows};
 use pairing::Pair;
+use previous::{Old, Previous};
 
 /// The operator of the job that corresponds to one of the snapshot.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Successor {
     pub uid: String,
     /// Changes that the job's settings allow.
@@ -45,6 +53,8 @@ pub(crate) struct Successor {
     pub incompatible: Option<Refusal>,
     /// The description in the snapshot with the names that its tables and columns have in the job.
     pub renamed: Option<v1::OperatorDescription>,
+    /// What changes, if entries are rewritten.
+    pub migration: Option<String>,
 }
 
 impl Successor {
@@ -68,6 +78,8 @@ pub(crate) struct Replacement {
     pub cause: String,
     /// The positions in the flow of itself and the operators that its rows reach.
     pub downstream: BTreeSet<usize>,
+    /// The UIDs in the snapshot of the operators after the replaced one.
+    pub followers: Vec<String>,
 }
 
 /// An edit that loses no state, but would leave wrong results.
@@ -89,6 +101,14 @@ impl Objection {
     }
 }
 
+/// What is compared.
+#[derive(Clone, Copy)]
+pub(crate) enum Scope {
+    All,
+    /// Not the settings, table options and other parameters.
+    Query,
+}
+
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Matching {
     /// By the UID in the snapshot.
@@ -101,10 +121,14 @@ pub(crate) struct Matching {
     pub objections: BTreeMap<usize, Vec<Objection>>,
     /// One clause for each result that covers only new rows.
     pub limitations: Vec<String>,
-    /// Whether any entries are rewritten.
-    pub migrates: bool,
-    /// See [`crate::Edit::changes_values`].
-    pub changes_values: bool,
+    /// See [`crate::Edit::changes_keys`].
+    pub changes_keys: BTreeSet<String>,
+    /// Whether the snapshot has a graph to compare with.
+    pub has_graph: bool,
+    /// An earlier release has planned the job that wrote it.
+    pub is_earlier: bool,
+    /// See `Unnest.retracts_null_rows`.
+    pub may_lack_null_rows: bool,
     /// `Operator.added_accumulators` by the UID in the job.
     pub added_accumulators: BTreeMap<String, BTreeMap<String, u32>>,
 }
@@ -117,7 +141,9 @@ struct Findings {
     renamed: Option<v1::OperatorDescription>,
     objections: Vec<Objection>,
     limitations: Vec<String>,
-    migrates: bool,
+    /// Limitations that leave values out, but no key in a sink that the job would not write.
+    gaps: Vec<String>,
+    migration: Option<String>,
     added_accumulators: BTreeMap<String, u32>,
     /// Why other rows may be late from here on.
     late_rows: BTreeSet<String>,
@@ -126,13 +152,22 @@ struct Findings {
 /// A comparison in progress.
 struct Context<'a> {
     graph: &'a v1::JobGraph,
+    /// Of the masked graph.
     flow: &'a Flow<'a>,
+    previous: &'a Previous<'a>,
+    /// Of the old and the new job, if they are compared.
+    parameters: Option<[JobParameters; 2]>,
+    /// [`functions::retracting`] of both.
+    retracting: [HashMap<&'a str, Fingerprints>; 2],
+    connectors: ConnectorRegistry,
     wanted: &'a [v1::OperatorDescription],
     manifest: &'a v1::Manifest,
     /// The UID in the snapshot, by the stage's index.
     predecessors: BTreeMap<usize, &'a str>,
     /// The UIDs in the snapshot that stages of the current level continue.
     paired: BTreeSet<&'a str>,
+    /// Stages that take state.
+    restored: BTreeSet<usize>,
     /// Stages whose rows depend on input from before the snapshot.
     continuing: BTreeSet<usize>,
     /// Stages that get input again which the old job has read.
@@ -148,35 +183,75 @@ impl Matching {
         graph: &v1::JobGraph,
         wanted: &[v1::OperatorDescription],
         manifest: &v1::Manifest,
+        connectors: ConnectorRegistry,
     ) -> Result<Self> {
-        let flow = Flow::new(graph);
+        Self::of(graph, wanted, manifest, connectors, Scope::All)
+    }
+
+    pub fn of(
+        graph: &v1::JobGraph,
+        wanted: &[v1::OperatorDescription],
+        manifest: &v1::Manifest,
+        connectors: ConnectorRegistry,
+        scope: Scope,
+    ) -> Result<Self> {
+        let (new, old) = (
+            masked(graph, connectors),
+            comparable_graph(graph, manifest)?,
+        );
+        let (has_graph, may_lack_null_rows) = (old.is_some(), may_lack_null_rows(old.as_ref()));
+        let mut old = old.unwrap_or_default();
+        follow_renames(&mut old, &new);
+        let (flow, previous) = (Flow::new(&new), Previous::new(&old, manifest)?);
+        let parameters = [
+            JobParameters::new(&old, &previous.flow, connectors)?,
+            JobParameters::new(&new, &flow, connectors)?,
+        ];
         let mut context = Context {
             graph,
             flow: &flow,
+            previous: &previous,
+            parameters: matches!(scope, Scope::All).then_some(parameters),
+            retracting: [&old, &new].map(functions::retracting),
+            connectors,
             wanted,
             manifest,
             predecessors: BTreeMap::new(),
             paired: BTreeSet::new(),
+            restored: BTreeSet::new(),
             continuing: BTreeSet::new(),
             rereading: BTreeSet::new(),
             late_rows: BTreeMap::new(),
-            matching: Self::default(),
+            matching: Self {
+                has_graph,
+                is_earlier: previous.is_earlier,
+                may_lack_null_rows,
+                ..Self::default()
+            },
         };
         flow.walk(|stages| {
-            let mut pairs = if context.has_definitions() {
-                pairing::pairs(&context, stages)?
-            } else {
-                legacy::pairs(&context, stages)?
-            };
-            context.paired = pairs.values().map(|pair| pair.uid).collect();
+            let mut pairs = pairing::pairs(&context, stages)?;
+            context.paired = pairs.values().map(|pair| pair.old.uid()).collect();
             for stage in stages {
                 context.settle(stage, pairs.remove(&stage.index))?;
             }
             Ok(())
         })?;
         jars::follow_tables(&mut context);
-        legacy::keep_undescribed(&mut context);
+        unplanned::keep_undescribed(&mut context);
         Ok(context.matching)
+    }
+
+    /// Whether any entries are rewritten.
+    pub fn migrates(&self) -> bool {
+        let mut takers = self.successors.values().filter(|it| it.takes_state());
+        takers.any(|taker| taker.migration.is_some())
+    }
+
+    /// Whether the operator only follows one that is replaced.
+    pub fn follows_replaced(&self, old_uid: &str) -> bool {
+        let mut followers = self.replacements.values().flat_map(|it| &it.followers);
+        followers.any(|follower| follower == old_uid)
     }
 
     /// Dropping state does not help after such a change: the old rows are also in the sink, and
@@ -256,20 +331,26 @@ impl Matching {
 }
 
 impl<'a> Context<'a> {
-    fn has_definitions(&self) -> bool {
-        let has_all = |all: &[v1::OperatorDescription]| {
-            let mut native = all
-                .iter()
-                .filter(|one| one.kind != weir_layout::hosted::KIND);
-            !all.is_empty() && native.all(|one| one.definition.is_some())
-        };
-        has_all(self.wanted) && has_all(&self.manifest.descriptions)
+    /// The stages of the earlier job that have no successor yet.
+    fn unmatched(&self) -> impl Iterator<Item = &'a Old<'a>> {
+        let all = self.previous.stages.iter();
+        all.filter(|old| !self.matching.successors.contains_key(old.uid()))
     }
 
-    /// The operators of the snapshot that have no successor yet.
-    fn unmatched(&self) -> impl Iterator<Item = &'a v1::OperatorDescription> {
-        let all = self.manifest.descriptions.iter();
-        all.filter(|old| !self.matching.successors.contains_key(&old.operator_uid))
+    /// Whether a feed comes from the successor of the stage that an old one came from.
+    fn has_same_start(&self, feed: &Feed, old: &Feed) -> bool {
+        let uid = self.previous.flow.operator(old.from).uid.as_str();
+        self.predecessors.get(&feed.from) == Some(&uid)
+    }
+
+    fn retracts_earlier_rows(&self, feed: &Feed) -> bool {
+        feed.is_updating && self.restored.contains(&feed.from)
+    }
+
+    /// Where a sink writes, in the form of `OperatorDescription.origins`.
+    fn targets(&self, sink: &v1::Sink) -> Vec<String> {
+        let location = self.connectors.location(&sink.connector, &sink.options);
+        location.names
     }
 
     fn description(&self, stage: &Stage<'_>) -> Result<&'a v1::OperatorDescription> {
@@ -279,65 +360,98 @@ impl<'a> Context<'a> {
         find(self.wanted, &stage.operator.uid).ok_or_else(missing)
     }
 
-    /// How messages name an operator between two stages.
-    fn step_name(&self, index: usize) -> String {
-        let operator = self.flow.operator(index);
-        match &operator.kind {
-            Some(Kind::LookupJoin(v1::LookupJoin {
-                table: Some(table), ..
-            })) => format!("lookup table '{}'", table.table),
-            _ => format!("'{}'", operator.name),
+    /// The UID of the operator that a stage continues, and what has changed.
+    fn compare(
+        &mut self,
+        stage: &mut Stage<'_>,
+        pair: Option<Pair<'a>>,
+    ) -> Result<Option<(&'a str, Findings)>> {
+        let new = self.description(stage)?;
+        let Some(Pair { old, state }) = pair else {
+            return Ok(if self.matching.has_graph {
+                None
+            } else {
+                unplanned::compare(self, stage, new)
+            });
+        };
+        let mut findings = match (&stage.kind, &state) {
+            (_, Some(pair)) => state::compare(self, stage, old, pair, new)?,
+            (Kind::Source(_), _) => source::compare(self, stage, old, new)?,
+            _ => sink::compare(self, stage, old)?,
+        };
+        if state.is_none() {
+            findings.incompatible = check_operator(old.description, new).err();
         }
+        let (was, is) = (held(&old.stage), held(stage));
+        findings.limitations.extend(
+            functions::changed(&was, &is).map(|name| {
+                format!("the new code of function '{name}' applies only to new changes")
+            }),
+        );
+        Ok(Some((old.uid(), findings)))
+    }
+
+    /// The changes of origins and functions, which snapshots without a graph show too.
+    fn described_changes(&self, old_uid: &str, new: &v1::OperatorDescription) -> Vec<Change> {
+        let Some(old) = find(&self.manifest.descriptions, old_uid) else {
+            return Vec::new();
+        };
+        let was = self.retracting[0].get(old_uid);
+        let is = self.retracting[1].get(new.operator_uid.as_str());
+        let changed = (is.into_iter())
+            .flat_map(|is| functions::changed(was.unwrap_or(&old.python_functions), is));
+        let origins = Change::of_origins(&old.origins, &new.origins).into_iter();
+        origins
+            .chain(changed.cloned().map(Change::Function))
+            .collect()
     }
 
     /// Records what becomes of a stage, and tells later stages what its columns hold.
     fn settle(&mut self, stage: &mut Stage<'_>, pair: Option<Pair<'a>>) -> Result<()> {
-        let new = self.description(stage)?;
-        let mut findings = Findings::default();
-        let mut takes_state = false;
-        if let Some(pair) = pair {
-            if let Some(old) = pair.old {
-                doubts::mark(stage, old, new);
-                findings = match &stage.kind {
-                    Kind::Source(_) => source::compare(self, stage, old, new),
-                    Kind::Sink(_) => sink::compare(self, stage, old, new),
-                    _ => state::compare(self, stage, &pair, new)?,
-                };
-                findings
-                    .changes
-                    .extend(Change::of_origins_and_functions(old, new));
-                let functions = crate::functions::limitations(stage, old);
-                self.matching.changes_values |=
-                    !functions.is_empty() || doubts::reads_other_values(stage);
-                findings.limitations.extend(functions);
+        let (new, old) = (self.description(stage)?, pair.as_ref().map(|pair| pair.old));
+        let mut kept = None;
+        if let Some((uid, mut findings)) = self.compare(stage, pair)? {
+            let mut changes = std::mem::take(&mut findings.changes);
+            changes.extend(self.described_changes(uid, new));
+            if !changes.is_empty() {
+                self.may_change_keys(stage);
             }
-            let changes = std::mem::take(&mut findings.changes).into_iter();
-            let (allowed, refused) = changes.partition(|change| change.is_allowed(self.graph));
+            let (allowed, refused) =
+                (changes.into_iter()).partition(|change| change.is_allowed(self.graph));
             let successor = Successor {
                 uid: stage.operator.uid.clone(),
                 allowed,
                 refused,
-                incompatible: pair.obstacle.or(findings.incompatible.take()),
+                incompatible: findings.incompatible.take(),
                 renamed: findings.renamed.take(),
+                migration: findings.migration.take(),
             };
-            takes_state = successor.takes_state();
-            self.predecessors.insert(stage.index, pair.uid);
-            self.matching
-                .successors
-                .insert(pair.uid.to_owned(), successor);
+            if !self.matching.has_graph {
+                findings.limitations.push(unplanned::NOT_JUDGED.to_owned());
+            }
+            kept = successor.takes_state().then_some(findings);
+            self.predecessors.insert(stage.index, uid);
+            self.matching.successors.insert(uid.to_owned(), successor);
         }
-        if !takes_state {
+        let takes_state = kept.is_some();
+        let mut findings = kept.unwrap_or_else(|| {
             let cause = self.cause(stage, new);
-            findings = self.without_state(stage, &cause);
-        }
-        let old_uid = self.predecessors.get(&stage.index).copied();
-        late_rows::follow(self, stage, old_uid.filter(|_| takes_state), &mut findings);
-        if takes_state
-            || stage
-                .feeds()
-                .any(|(_, feed)| self.continuing.contains(&feed.from))
-        {
-            self.continuing.insert(stage.index);
+            self.without_state(stage, &cause)
+        });
+        late_rows::follow(self, stage, old.filter(|_| takes_state), &mut findings);
+        self.record(stage, findings, takes_state);
+        self.follow_input(stage, new, takes_state);
+        Ok(())
+    }
+
+    fn may_change_keys(&mut self, stage: &Stage<'_>) {
+        let sinks = self.flow.sinks(stage.index).into_iter();
+        self.matching.changes_keys.extend(sinks.map(str::to_owned));
+    }
+
+    fn record(&mut self, stage: &Stage<'_>, findings: Findings, takes_state: bool) {
+        if !findings.limitations.is_empty() {
+            self.may_change_keys(stage);
         }
         let graph = self.graph;
         let stands = |objection: &Objection| {
@@ -358,11 +472,27 @@ impl<'a> Context<'a> {
         } else {
             limitations.len()
         };
-        limitations.splice(at..at, findings.limitations);
-        self.matching.migrates |= findings.migrates;
+        limitations.splice(
+            at..at,
+            findings.limitations.into_iter().chain(findings.gaps),
+        );
         self.matching
             .added_accumulators
             .insert(stage.operator.uid.clone(), findings.added_accumulators);
+    }
+
+    /// Notes whether a stage's rows depend on earlier input, or come from reading that again.
+    fn follow_input(
+        &mut self,
+        stage: &Stage<'_>,
+        new: &v1::OperatorDescription,
+        takes_state: bool,
+    ) {
+        let mut feeds = stage.feeds();
+        if takes_state || feeds.any(|(_, feed)| self.continuing.contains(&feed.from)) {
+            self.continuing.insert(stage.index);
+        }
+        self.restored.extend(takes_state.then_some(stage.index));
         let is_known = |old: &v1::OperatorDescription| {
             old.origins
                 .iter()
@@ -376,7 +506,6 @@ impl<'a> Context<'a> {
         {
             self.rereading.insert(stage.index);
         }
-        Ok(())
     }
 
     /// Why a stage has no predecessor. Notes that for the operator that it replaces.
@@ -387,16 +516,18 @@ impl<'a> Context<'a> {
             .flatten();
         let is_unpaired =
             !self.predecessors.contains_key(&stage.index) && !matches!(stage.kind, Kind::Sink(_));
-        if is_unpaired && let Some((uid, difference)) = replacement::replaced(self, stage, new) {
+        if is_unpaired && let Some((old, difference)) = replacement::replaced(self, stage, new) {
+            let followers = self.previous.flow.downstream(old.stage.index);
             let cause = sink_key.unwrap_or(difference);
             let replacement = Replacement {
                 operator: new.operator_name.clone(),
                 cause: cause.clone(),
                 downstream: self.flow.reached(stage.index).collect(),
+                followers: followers.map(|operator| operator.uid.clone()).collect(),
             };
             self.matching
                 .replacements
-                .insert(uid.to_owned(), replacement);
+                .insert(old.uid().to_owned(), replacement);
             return cause;
         }
         let emptied = stage.feeds().find(|(_, feed)| {
@@ -409,6 +540,21 @@ impl<'a> Context<'a> {
             ),
             None => "it is new".to_owned(),
         })
+    }
+
+    fn against_empty_sink(&self, stage: &Stage<'_>, sink: &v1::Sink) -> Option<&'static str> {
+        let mut known = self.manifest.descriptions.iter();
+        let mut feeds = stage.feeds();
+        if keeps_no_rows(sink) {
+            None
+        } else if !self.matching.has_graph
+            && known.any(|old| old.operator_name == stage.operator.name)
+        {
+            Some("its query is not the one that wrote the snapshot")
+        } else {
+            (sink.primary_key.is_empty() && feeds.any(|(_, feed)| self.retracts_earlier_rows(feed)))
+                .then_some(sink::UNWRITTEN)
+        }
     }
 
     /// A stage that starts empty misses the earlier rows of the stages that continue.
@@ -433,9 +579,14 @@ impl<'a> Context<'a> {
             Kind::Sink(sink) if sink.connector == "collect" => {}
             _ if feeds().next().is_none() => {}
             Kind::Sink(sink) => {
-                findings
-                    .limitations
-                    .push(format!("table '{}' receives only new changes", sink.table));
+                let reason = self.against_empty_sink(stage, sink);
+                findings.objections.extend(reason.map(|reason| Objection {
+                    operator: name.clone(),
+                    reason: reason.to_owned(),
+                    change: None,
+                }));
+                let clause = format!("table '{}' receives only new changes", sink.table);
+                findings.gaps.push(clause);
             }
             _ => {
                 // A materializer ignores the retractions of older rows, which a new sink does not have.

@@ -2,17 +2,18 @@
 
 use std::collections::BTreeSet;
 
-use arrow::datatypes::{Schema, SchemaRef};
+use arrow::datatypes::{FieldRef, Schema, SchemaRef};
+use prost::Message as _;
 use weir_dataflow::Result;
 use weir_dataflow::agg::stored_name;
 use weir_dataflow::schema::decode_schema;
-use weir_dataflow::types::METADATA_KEY;
-use weir_layout::tables::kind_text;
+use weir_dataflow::types::{LogicalType, METADATA_KEY};
+use weir_layout::tables::{PACKED_ROW, kind_text};
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
 use weir_proto::v1::window_aggregate::Phase;
 
-use crate::definition::{Definition, Past, call, named, of_expression};
+use crate::definition::{Definition, Op, Past, field, of_expression};
 use crate::fingerprint::fingerprint;
 
 /// Whether snapshots describe the operator: it is a source or a sink, or has keyed state.
@@ -60,223 +61,228 @@ fn project(input: &[Definition], projection: &[v1::NamedExpr]) -> Vec<Definition
         .collect()
 }
 
-/// The columns that a connector delivers.
-pub(crate) fn read_columns(table: &str, schema: &Schema) -> Vec<Definition> {
-    let fields = schema.fields().iter();
-    let texts = fields.map(|field| match field.metadata().get(METADATA_KEY) {
-        Some(key) => format!("{table}.METADATA('{key}')"),
-        None => format!("{table}.{}", field.name()),
-    });
-    texts
-        .zip(schema.fields())
-        .map(|(text, field)| named(&text).of_type(field.data_type()))
+/// One definition for each field, with its type.
+pub(crate) fn fitted(mut columns: Vec<Definition>, schema: &Schema) -> Vec<Definition> {
+    columns.resize(schema.fields().len(), Definition::default());
+    let pairs = columns.into_iter().zip(schema.fields());
+    pairs
+        .map(|(column, field)| column.or_of_type(LogicalType::from_field(field)))
         .collect()
 }
 
-pub(crate) fn source_columns(source: &v1::Source, read: &[Definition]) -> Vec<Definition> {
-    if source.projection.is_empty() {
-        read.to_vec()
-    } else {
-        let steps = source.python_steps.iter().flat_map(|step| &step.kind);
-        let extended = steps.fold(read.to_vec(), |input, kind| match kind {
-            Kind::Calc(_) | Kind::PythonCalc(_) => stateless_output(kind, &input, usize::MAX),
-            _ => input,
-        });
-        project(&extended, &source.projection)
-    }
-}
-
-/// What a lookup reads, and the columns that it makes of that.
-fn looked_up(spec: &v1::LookupJoin) -> [Vec<Definition>; 2] {
-    let Some((source, Ok(schema))) = spec
-        .table
-        .as_ref()
-        .map(|source| (source, decode_schema(&source.read_schema)))
-    else {
-        return Default::default();
+/// The columns that a connector delivers.
+pub(crate) fn read_columns(table: &str, schema: &Schema, is_looked_up: bool) -> Vec<Definition> {
+    let read = |field: &FieldRef| {
+        let key = field.metadata().get(METADATA_KEY);
+        let op = Op::Read {
+            name: key.unwrap_or(field.name()).clone(),
+            is_metadata: key.is_some(),
+            is_looked_up,
+        };
+        let text = format!("{table}.{}", field.name());
+        Definition::new(op, Vec::new(), LogicalType::from_field(field), &text)
     };
-    let read = read_columns(&source.table, &schema);
-    let columns = source_columns(source, &read);
-    [read, columns]
+    schema.fields().iter().map(read).collect()
 }
 
-/// The definition of an operator without state that adds or removes rows, other than by a filter.
-pub(crate) fn step(kind: &Kind, input: &[Definition]) -> Option<Definition> {
-    let step = match kind {
-        Kind::WindowAssign(spec) => {
-            let window = spec.window.unwrap_or_default();
-            let sizes = [window.size_ms, window.slide_ms, window.offset_ms];
-            let name = format!(
-                "{} {sizes:?} {}",
-                window.kind().as_str_name(),
-                spec.time_zone
-            );
-            call(&name, [at(input, window.time_column)])
+pub(crate) fn source_columns(source: &v1::Source, read: &[Definition]) -> Result<Vec<Definition>> {
+    if source.projection.is_empty() {
+        return Ok(read.to_vec());
+    }
+    let mut columns = read.to_vec();
+    for step in &source.python_steps {
+        if let Some(kind) = &step.kind {
+            columns = passed(kind, &columns, &*decode(&step.output_schema)?, &[])?.0;
         }
-        Kind::Unnest(spec) => {
-            let condition = spec.condition.as_ref().map(|condition| {
-                let output = stateless_output(kind, input, columns_needed(condition));
-                of_expression(Some(condition), &output)
-            });
-            call(
-                if spec.outer { "LEFT UNNEST" } else { "UNNEST" },
-                [at(input, spec.collection)].into_iter().chain(condition),
-            )
-        }
-        Kind::PythonCorrelate(spec) => {
-            let name = if spec.outer {
-                "LEFT LATERAL"
-            } else {
-                "LATERAL"
-            };
-            call(
-                name,
-                spec.call.iter().map(|function| python(input, function)),
-            )
-        }
-        Kind::LookupJoin(spec) => {
-            let [read, found] = looked_up(spec);
-            let filter = spec.table.iter().filter_map(|table| table.filter.as_ref());
-            let mut parts = [
-                all_at(input, &spec.left_keys),
-                all_at(&read, &spec.table_keys),
-            ]
-            .concat();
-            parts.extend(filter.map(|filter| of_expression(Some(filter), &found)));
-            let both = [input, &found].concat();
-            parts.extend(
-                spec.condition
-                    .iter()
-                    .map(|condition| of_expression(Some(condition), &both)),
-            );
-            call(&format!("{} LOOKUP", kind_text(spec.kind())), parts)
+    }
+    Ok(project(&columns, &source.projection))
+}
+
+/// The output of an operator without state, and its *step* if it adds or removes rows other than by a filter. The columns that a
+/// step appends are defined by it, and by the number of equal steps among the `earlier` ones.
+pub(crate) fn passed(
+    kind: &Kind,
+    input: &[Definition],
+    output: &Schema,
+    earlier: &[Definition],
+) -> Result<(Vec<Definition>, Option<Definition>)> {
+    let extended = |more: Vec<Definition>| fitted([input, &more].concat(), output);
+    let (step, parts) = match kind {
+        Kind::Calc(calc) => return Ok((fitted(project(input, &calc.projection), output), None)),
+        Kind::PythonCalc(spec) => {
+            let results = spec.calls.iter().map(|call| user_call(input, call));
+            return Ok((extended(results.collect()), None));
         }
         Kind::ChangelogConversion(spec) => {
-            let codes = spec
-                .codes
-                .iter()
-                .map(|code| named(&format!("{}={}", code.code, code.row_kind)));
-            let column = spec.from_codes.then(|| at(input, spec.code_column));
-            call("CHANGELOG", column.into_iter().chain(codes))
+            let (columns, step) = converted(input, spec);
+            return Ok((fitted(columns, output), Some(step)));
         }
-        _ => return None,
+        Kind::WindowAssign(spec) => windowed(input, spec),
+        Kind::LookupJoin(spec) => looked_up(input, spec)?,
+        Kind::PythonCorrelate(spec) => correlated(input, spec, output),
+        Kind::Unnest(spec) => {
+            let parts = elements(&at(input, spec.collection), spec);
+            let condition = of_expression(spec.condition.as_ref(), &extended(parts.clone()));
+            let name = if spec.outer { "LEFT UNNEST" } else { "UNNEST" };
+            let operands = vec![at(input, spec.collection), condition];
+            (Definition::list(name, operands).shown_as(name), parts)
+        }
+        _ => return Ok((fitted(input.to_vec(), output), None)),
     };
-    Some(step)
-}
-
-/// The number of columns up to the last one that an expression reads.
-fn columns_needed(expr: &v1::Expr) -> usize {
-    let nodes = expr
-        .expression
-        .iter()
-        .flat_map(|expression| &expression.nodes);
-    let read = nodes.filter_map(|node| match &node.kind {
-        Some(v1::expression_node::Kind::Column(column)) => Some(column.index as usize + 1),
-        _ => None,
+    let twins = earlier.iter().filter(|other| other.shape() == step.shape());
+    let op = Op::Part(format!("of step {}", twins.count()));
+    let appended = parts.into_iter().map(|part| {
+        let text = part.text().to_owned();
+        Definition::new(op.clone(), vec![step.clone(), part], None, &text)
     });
-    read.max().unwrap_or(0)
+    Ok((extended(appended.collect()), Some(step)))
 }
 
-/// The output columns of an operator without state, at most `width`.
-pub(crate) fn stateless_output(kind: &Kind, input: &[Definition], width: usize) -> Vec<Definition> {
-    let appended = |more: &mut dyn Iterator<Item = Definition>| {
-        input.iter().cloned().chain(more).take(width).collect()
+/// A value without operands.
+pub(crate) fn constant(name: &str) -> Definition {
+    Definition::own(name, Vec::new(), Vec::new())
+}
+
+fn windowed(input: &[Definition], spec: &v1::WindowAssign) -> (Definition, Vec<Definition>) {
+    let (mut rest, mut window) = (spec.clone(), spec.window.unwrap_or_default());
+    let time = at(input, std::mem::take(&mut window.time_column));
+    window.skips_null_times = false;
+    rest.window = Some(window);
+    let properties = ["window_start", "window_end", "window_time"].map(constant);
+    (
+        Definition::own("WINDOW", rest.encode_to_vec(), vec![time]),
+        properties.into(),
+    )
+}
+
+/// The step of a lookup, and the columns that it makes of what it finds.
+fn looked_up(input: &[Definition], spec: &v1::LookupJoin) -> Result<(Definition, Vec<Definition>)> {
+    let Some(table) = &spec.table else {
+        return Ok(Default::default());
     };
-    let unnested = |rows: Definition| {
-        let part = |number: u32| call("UNNEST", [rows.clone(), named(&number.to_string())]);
-        appended(&mut (1..).map(part))
+    let read = read_columns(&table.table, &*decode(&table.read_schema)?, true);
+    let found = source_columns(table, &read)?;
+    let equality = |(left, right): (&u32, &u32)| {
+        Definition::own(
+            "EQUALS",
+            Vec::new(),
+            vec![at(input, *left), at(&read, *right)],
+        )
     };
-    match kind {
-        Kind::Calc(calc) => project(input, &calc.projection),
-        Kind::WindowAssign(spec) => {
-            let time = at(input, spec.window.unwrap_or_default().time_column);
-            let properties = ["window_start", "window_end", "window_time"].into_iter();
-            appended(&mut properties.map(|name| call(name, [time.clone()])))
+    let keys = spec.left_keys.iter().zip(&spec.table_keys).map(equality);
+    let filter = of_expression(table.filter.as_ref(), &found);
+    let condition = of_expression(spec.condition.as_ref(), &[input, &found].concat());
+    let all = keys.chain(filter.conjuncts()).chain(condition.conjuncts());
+    let name = format!("{} LOOKUP {}", kind_text(spec.kind()), table.table);
+    let operands = vec![Definition::set(" AND ", all.collect())];
+    Ok((Definition::own(&name, Vec::new(), operands), found))
+}
+
+/// The columns of a table function go by position, so its result type is a part of the step.
+fn correlated(
+    input: &[Definition],
+    spec: &v1::PythonCorrelate,
+    output: &Schema,
+) -> (Definition, Vec<Definition>) {
+    let call = spec.call.clone().unwrap_or_default();
+    let rows = user_call(input, &call);
+    let columns = (1..=output.fields().len().saturating_sub(input.len()))
+        .map(|number| constant(&format!("column {number}")))
+        .collect();
+    let name = if spec.outer {
+        "LEFT LATERAL"
+    } else {
+        "LATERAL"
+    };
+    let result_type = call.function.unwrap_or_default().result_type;
+    (
+        Definition::own(name, result_type.into_bytes(), vec![rows]),
+        columns,
+    )
+}
+
+/// The columns that UNNEST appends. The fields of a ROW go by name.
+fn elements(collection: &Definition, spec: &v1::Unnest) -> Vec<Definition> {
+    let part = |name: &str| {
+        let text = format!("{name} of {}", collection.text());
+        constant(name).shown_as(&text)
+    };
+    let element = match collection.data_type() {
+        Some(LogicalType::Array(element) | LogicalType::Multiset(element)) => Some(element),
+        Some(LogicalType::Map(element, _)) if spec.multiset => Some(element),
+        _ => None,
+    };
+    let mut columns = match element.map(|element| &element.logical_type) {
+        Some(LogicalType::Row(fields)) => {
+            let row = part("element");
+            Vec::from_iter(fields.iter().map(|(name, _)| field(&row, name, None)))
         }
-        Kind::Unnest(spec) => unnested(at(input, spec.collection)),
-        Kind::LookupJoin(spec) => {
-            let ([_, found], keys) = (looked_up(spec), all_at(input, &spec.left_keys));
-            appended(
-                &mut found
-                    .into_iter()
-                    .map(|column| column.qualified(keys.clone())),
+        Some(_) => vec![part("element")],
+        None if collection.data_type() == Some(&LogicalType::BigInt) => Vec::new(),
+        None => vec![part("key"), part("value")],
+    };
+    columns.push(part("position"));
+    columns
+}
+
+fn converted(
+    input: &[Definition],
+    spec: &v1::ChangelogConversion,
+) -> (Vec<Definition>, Definition) {
+    let (mut rest, mut columns) = (spec.clone(), input.to_vec());
+    let code_column = std::mem::take(&mut rest.code_column) as usize;
+    let is_read = spec.from_codes && code_column < columns.len();
+    let codes = is_read.then(|| columns.remove(code_column));
+    let step = Definition::own("CHANGELOG", rest.encode_to_vec(), Vec::from_iter(codes));
+    if !spec.from_codes {
+        // Wrapping the others tells this code from that of an earlier conversion.
+        let wrapped = |column: Definition| {
+            let (text, data_type) = (column.text().to_owned(), column.data_type().cloned());
+            Definition::new(
+                Op::Part("changed".to_owned()),
+                vec![column],
+                data_type,
+                &text,
             )
-        }
-        Kind::PythonCalc(spec) => {
-            appended(&mut spec.calls.iter().map(|function| python(input, function)))
-        }
-        Kind::PythonCorrelate(spec) => unnested(
-            spec.call
-                .as_ref()
-                .map(|function| python(input, function))
-                .unwrap_or_default(),
-        ),
-        Kind::ChangelogConversion(spec) => converted(input, spec),
-        _ => input.to_vec(),
+        };
+        columns = [step.clone()]
+            .into_iter()
+            .chain(columns.into_iter().map(wrapped))
+            .collect();
     }
+    (columns, step)
 }
 
 /// The output columns of a source or a stateful operator. It may give more than the operator emits.
+///
+/// They are compared only with those of the operator that it continues, so its keys, windows and frames need not appear in them.
 pub(crate) fn stage_output(
     kind: &Kind,
     inputs: &[Vec<Definition>],
     calls: &[Past],
-) -> Vec<Definition> {
+) -> Result<Vec<Definition>> {
     let input = inputs.first().map_or(&[][..], Vec::as_slice);
-    let numbered = |partition: &[u32]| {
-        let number = Definition::only_canonical("ROW_NUMBER").qualified(all_at(input, partition));
-        [input, &[number]].concat()
-    };
-    match kind {
-        Kind::Source(source) => source_columns(source, input),
+    Ok(match kind {
+        Kind::Source(source) => source_columns(source, input)?,
         Kind::GroupAggregate(spec) => aggregated(input, &spec.key_columns, &spec.aggregates, calls),
         Kind::WindowAggregate(spec) => {
             let mut columns = aggregated(input, &spec.key_columns, &spec.aggregates, calls);
-            columns.extend(spec.window_properties.iter().map(|name| named(name)));
+            columns.extend(spec.window_properties.iter().map(|name| constant(name)));
             columns
         }
         Kind::OverAggregate(spec) => {
-            let result = |over: &v1::OverCall| {
-                let frame = named(&format!(
-                    "{} {} {}",
-                    spec.rows,
-                    spec.preceding.unwrap_or(-1),
-                    over.offset
-                ));
-                let order = at(
-                    input,
-                    spec.order.map_or(spec.time_column, |order| order.column),
-                );
-                let result = over
-                    .call
-                    .as_ref()
-                    .map(|call| aggregate(input, call))
-                    .unwrap_or_default();
-                result.qualified(
-                    all_at(input, &spec.partition_columns)
-                        .into_iter()
-                        .chain([order, frame]),
-                )
-            };
-            input
-                .iter()
-                .cloned()
-                .chain(spec.calls.iter().map(result))
-                .collect()
+            let results = spec.calls.iter().map(|over| over_call(input, over));
+            input.iter().cloned().chain(results).collect()
         }
-        Kind::Rank(spec) => numbered(&spec.partition_columns),
-        Kind::WindowRank(spec) => numbered(&spec.partition_columns),
-        Kind::MatchRecognize(spec) => {
-            let values = match_values(input, spec);
-            [
-                all_at(input, &spec.partition_columns),
-                project(&values, &spec.measures),
-            ]
-            .concat()
-        }
+        Kind::Rank(_) | Kind::WindowRank(_) => [input, &[constant("ROW_NUMBER")]].concat(),
+        Kind::MatchRecognize(spec) => [
+            all_at(input, &spec.partition_columns),
+            project(&match_values(input, spec)?, &spec.measures),
+        ]
+        .concat(),
         // Joins concatenate their inputs, and the others pass theirs on.
-        _ => side_by_side(inputs),
-    }
+        _ => inputs.concat(),
+    })
 }
 
 fn aggregated(
@@ -286,14 +292,11 @@ fn aggregated(
     past: &[Past],
 ) -> Vec<Definition> {
     let results = calls.iter().enumerate().map(|(number, spec)| {
-        let mut result = aggregate(input, spec);
         match all_at(input, &spec.arguments).pop() {
             // The row that a materializer emits is one of those that it got.
-            Some(mut row) if row.fields().is_some() && calls.len() == 1 && is_pick(spec) => {
-                row.literal = result.literal;
-                row
-            }
+            Some(row) if row.is_row() && calls.len() == 1 && spec.name == PACKED_ROW => row,
             _ => {
+                let mut result = aggregate(input, spec);
                 let own = past.get(number).filter(|past| **past != Past::Computed);
                 result.past = own.copied().unwrap_or(result.past);
                 result
@@ -303,72 +306,53 @@ fn aggregated(
     all_at(input, keys).into_iter().chain(results).collect()
 }
 
-fn is_pick(spec: &v1::AggregateCall) -> bool {
-    spec.name == weir_layout::tables::PACKED_ROW
+pub(crate) fn aggregate(input: &[Definition], spec: &v1::AggregateCall) -> Definition {
+    let over = v1::OverCall {
+        call: Some(spec.clone()),
+        offset: 0,
+    };
+    over_call(input, &over)
 }
 
-pub(crate) fn aggregate(input: &[Definition], spec: &v1::AggregateCall) -> Definition {
-    let distinct = if spec.distinct { "_DISTINCT" } else { "" };
-    let function = format!("{}{distinct}", stored_name(&spec.function));
-    let result = call(&function, all_at(input, &spec.arguments));
-    match spec.filter {
-        Some(filter) => call("FILTER", [result, at(input, filter)]),
-        None => result,
-    }
+/// The first field of its argument identifies a Python aggregate.
+fn over_call(input: &[Definition], over: &v1::OverCall) -> Definition {
+    let mut rest = over.clone();
+    let call = rest.call.get_or_insert_default();
+    let mut operands = all_at(input, &std::mem::take(&mut call.arguments));
+    operands.extend((call.filter.as_mut()).map(|filter| at(input, std::mem::take(filter))));
+    let distinct = if call.distinct { "_DISTINCT" } else { "" };
+    let name = format!("{}{distinct}", stored_name(&call.function));
+    (call.function, call.name, call.python, call.unique_keys) = Default::default();
+    Definition::own(&name, rest.encode_to_vec(), operands)
 }
 
 /// A function is identified by its name, so that a change to its code keeps the state.
-fn python(input: &[Definition], spec: &v1::PythonCall) -> Definition {
+fn user_call(input: &[Definition], spec: &v1::PythonCall) -> Definition {
     let Some(function) = &spec.function else {
         return Definition::default();
     };
-    let mut result = call(&function.name, all_at(input, &spec.arguments));
+    let (name, arguments) = (&function.name, all_at(input, &spec.arguments));
+    let mut result = Definition::call(Op::UserCall(name.clone()), name, arguments);
     result.functions.extend(fingerprint(function));
     result
 }
 
-/// Later inputs are marked, to tell apart the sides of a self-join. So are the marked columns of the first input, to tell apart
-/// two joins with one table.
-fn side_by_side(inputs: &[Vec<Definition>]) -> Vec<Definition> {
-    const INPUT: &str = "INPUT_";
-    let mut columns = Vec::new();
-    for (number, input) in (1..).zip(inputs) {
-        columns.extend(input.iter().map(|column| match number {
-            1 if inputs.len() > 1 && column.may_be_marked(INPUT) => {
-                column.clone().marked_canonically(&format!("{INPUT}1"))
-            }
-            1 => column.clone(),
-            _ => column.marked(&format!("{INPUT}{number}")),
-        }));
-    }
-    columns
-}
-
-fn converted(input: &[Definition], spec: &v1::ChangelogConversion) -> Vec<Definition> {
-    let columns = (0..).zip(input.iter().cloned());
-    let kept = columns.filter(|(at, _)| !(spec.from_codes && *at == spec.code_column));
-    let code = (!spec.from_codes).then(|| named("ROW_KIND"));
-    code.into_iter()
-        .chain(kept.map(|(_, column)| column))
-        .collect()
-}
-
-/// The values over which the conditions and measures of a pattern are expressions.
-pub(crate) fn match_values(input: &[Definition], spec: &v1::MatchRecognize) -> Vec<Definition> {
+/// The values over which the conditions and measures of a pattern are expressions. Variables go by position.
+pub(crate) fn match_values(
+    input: &[Definition],
+    spec: &v1::MatchRecognize,
+) -> Result<Vec<Definition>> {
     let value = |value: &v1::MatchValue| {
-        let variable = value.variable.and_then(|at| spec.pattern.get(at as usize));
-        let function = match value.function.as_str() {
+        let mut rest = value.clone();
+        let operands = all_at(input, &std::mem::take(&mut rest.columns));
+        let name = match value.function.as_str() {
             "" => value.pick().as_str_name().trim_start_matches("PICK_"),
             function => function,
         };
-        let rows = named(variable.map_or("*", |variable| variable.name.as_str()));
-        let place = [rows, named(&value.offset.to_string())];
-        call(
-            function,
-            all_at(input, &value.columns).into_iter().chain(place),
-        )
+        Definition::own(name, rest.encode_to_vec(), operands)
     };
-    spec.values.iter().map(value).collect()
+    let values = spec.values.iter().map(value).collect();
+    Ok(fitted(values, &*decode(&spec.value_schema)?))
 }
 
 pub(crate) fn time_column(spec: &v1::WindowAggregate) -> Option<u32> {

@@ -1,18 +1,19 @@
 //! A source, stateful operator or sink, with the definitions of what it reads.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use arrow::datatypes::{DataType, FieldRef, Schema, SchemaRef};
 use weir_dataflow::agg::LAST_ROW;
+use weir_dataflow::types::LogicalType;
 use weir_dataflow::{Result, postponed};
 use weir_layout::tables::PACKED_ROW;
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
 
-use crate::definition::{Definition, Doubt, Past, union};
-use crate::meaning;
-use crate::meaning::decode;
+use crate::definition::{Definition, Digest, Doubt, Op, Past, difference, field};
+use crate::meaning::{self, decode};
 
+#[derive(Clone)]
 pub(crate) struct Stage<'a> {
     /// The operator's position in its flow.
     pub index: usize,
@@ -27,28 +28,30 @@ pub(crate) struct Stage<'a> {
     pub doubts: Vec<Doubt>,
 }
 
+#[derive(Clone)]
 pub(crate) struct Input {
     pub schema: SchemaRef,
     /// Those of the schema. A materializer has the fields of [`PACKED_ROW`] in place of that column.
     pub fields: Vec<FieldRef>,
-    /// One per field, over all feeds.
+    /// One per field. They are the leaves of the definitions up to the next stage.
     pub columns: Vec<Definition>,
     pub feeds: Vec<Feed>,
-    /// The definition of [`PACKED_ROW`].
-    pub packed: Option<Definition>,
+    pub is_packed: bool,
 }
 
 /// A path from one stage to another.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub(crate) struct Feed {
     pub from: usize,
+    /// A [`Stage`] merges it into `filters`.
     pub source_filter: Option<Definition>,
     /// The conjuncts of the filters after `from`.
     pub filters: Vec<Definition>,
-    /// See `OperatorDefinition.Feed.steps`.
-    pub steps: Vec<String>,
-    pub step_definitions: Vec<Definition>,
-    /// Why it may pass other rows, although its filters and steps are the same.
+    /// The shapes of the filters. Set by a [`Stage`].
+    pub conditions: BTreeSet<Digest>,
+    /// See [`meaning::passed`].
+    pub steps: Vec<Definition>,
+    /// Why it may pass other rows, although its filters and steps have the same shapes.
     pub doubts: Vec<Doubt>,
     /// The operator of each step, by its position in the flow.
     pub step_operators: Vec<usize>,
@@ -59,130 +62,110 @@ pub(crate) struct Feed {
 }
 
 impl Feed {
-    /// What decides which rows pass: the [`Self::conditions`] and the steps.
-    pub fn selectors(&self) -> impl Iterator<Item = &Definition> {
-        let conditions = self.conditions();
-        let pushed = self.source_filter.iter().flat_map(Definition::conjuncts);
-        pushed
-            .filter(move |filter| {
-                conditions
-                    .binary_search_by(|text| text.as_str().cmp(filter.text()))
-                    .is_ok()
-            })
-            .chain(&self.filters)
-            .chain(&self.step_definitions)
+    /// What decides which rows pass.
+    pub fn selectors(&self) -> impl Iterator<Item = &Definition> + Clone {
+        self.filters.iter().chain(&self.steps)
     }
 
-    /// Whether a filter can now decide otherwise on the same record, although its text is the same.
+    /// Whether a filter or step can now decide otherwise on the same record, although its shape is the same.
     pub fn has_refined_filter(&self) -> bool {
-        self.filters
-            .iter()
-            .chain(&self.source_filter)
-            .any(|filter| filter.is_refined)
+        self.selectors().any(|selector| selector.is_refined)
     }
 
-    /// The conjuncts of all filters, sorted. A shared source passes what any of its consumers wants, which says nothing about
-    /// one of them.
-    pub fn conditions(&self) -> Vec<String> {
-        let own: BTreeSet<&str> = self.filters.iter().map(Definition::text).collect();
-        let is_implied = |filter: &&Definition| {
-            let choices: BTreeSet<&str> = filter.disjuncts().iter().map(Definition::text).collect();
-            let holds = |choice: &Definition| {
-                choice
-                    .conjuncts()
-                    .iter()
-                    .all(|part| own.contains(part.text()))
-            };
-            let narrows = |own: &Definition| {
-                own.disjuncts()
-                    .iter()
-                    .all(|part| choices.contains(part.text()))
-            };
-            filter.disjuncts().iter().any(holds) || self.filters.iter().any(narrows)
+    pub fn has_steps_of(&self, other: &Self) -> bool {
+        let shapes = other.steps.iter().map(Definition::shape);
+        self.steps.iter().map(Definition::shape).eq(shapes)
+    }
+
+    /// A shared source passes what any of its consumers wants, which says nothing about one of them.
+    fn merge_filters(&mut self) {
+        self.conditions = self.filters.iter().map(Definition::shape).collect();
+        let Some(pushed) = self.source_filter.take() else {
+            return;
         };
-        let pushed = self
-            .source_filter
-            .iter()
-            .filter(|filter| !is_implied(filter));
-        let pushed = pushed.flat_map(Definition::conjuncts).map(Definition::text);
-        let all: BTreeSet<&str> = pushed.chain(own.iter().copied()).collect();
-        all.into_iter().map(str::to_owned).collect()
+        let choices = BTreeSet::from_iter(pushed.disjuncts().iter().map(Definition::shape));
+        let holds = |choice: &Definition| {
+            let parts = choice.conjuncts();
+            (parts.iter()).all(|part| self.conditions.contains(&part.shape()))
+        };
+        let narrows = |own: &Definition| {
+            let mut parts = own.disjuncts().iter();
+            parts.all(|part| choices.contains(&part.shape()))
+        };
+        if !pushed.disjuncts().iter().any(holds) && !self.filters.iter().any(narrows) {
+            self.filters.extend(pushed.conjuncts());
+            self.conditions = self.filters.iter().map(Definition::shape).collect();
+        }
     }
 }
 
 impl Input {
-    pub fn new(schema: &Schema, mut columns: Vec<Definition>, mut feeds: Vec<Feed>) -> Self {
-        if postponed::width(schema) < schema.fields().len() {
-            columns.pop();
-            feeds.iter_mut().for_each(|feed| drop(feed.columns.pop()));
-        }
+    pub fn new(schema: &Schema, mut feeds: Vec<Feed>) -> Self {
         let schema = postponed::schema_without(schema);
+        for feed in &mut feeds {
+            feed.columns
+                .resize(schema.fields().len(), Definition::default());
+            feed.merge_filters();
+        }
         Self {
             fields: schema.fields().to_vec(),
             schema,
-            columns,
+            columns: Vec::new(),
             feeds,
-            packed: None,
+            is_packed: false,
         }
     }
 
     /// Replaces the last column by its fields, if it is a [`PACKED_ROW`].
     fn unpack(&mut self) {
-        let last = self
-            .fields
-            .last()
-            .filter(|field| field.name() == PACKED_ROW)
-            .cloned();
-        let Some(DataType::Struct(fields)) = last.as_ref().map(|field| field.data_type()) else {
+        let last = self.fields.last().filter(|last| last.name() == PACKED_ROW);
+        let Some(DataType::Struct(fields)) = last.map(|last| last.data_type().clone()) else {
             return;
         };
         self.fields.pop();
         self.fields.extend(fields.iter().cloned());
-        self.packed = self.columns.pop();
-        self.columns
-            .resize(self.fields.len(), Definition::default());
+        self.is_packed = true;
         for feed in &mut self.feeds {
             let row = feed.columns.pop().unwrap_or_default();
-            feed.columns
-                .extend_from_slice(row.fields().unwrap_or_default());
-            feed.columns
-                .resize(self.fields.len(), Definition::default());
+            let part = |own: &FieldRef| field(&row, own.name(), LogicalType::from_field(own));
+            feed.columns.extend(fields.iter().map(part));
         }
     }
 
-    /// Derives each column from the feeds, so that it does not matter on which side of a UNION ALL it is computed.
-    fn merge_feeds(&mut self) {
-        let is_packed = self.packed.is_some();
-        for (at, column) in self.columns.iter_mut().enumerate() {
-            let branches = self
-                .feeds
-                .iter()
-                .filter_map(|feed| feed.columns.get(at).cloned());
-            let mut merged = union(&branches.collect::<Vec<_>>());
-            if !is_packed || column.literal.is_some() {
-                merged.literal = column.literal.take();
-            }
-            *column = merged;
+    /// Columns with the same values on all feeds get one identity, so it does not matter which of them is used later.
+    fn define_columns(&mut self, input: usize) {
+        let mut firsts: BTreeMap<Vec<Digest>, usize> = BTreeMap::new();
+        for (at, field) in self.fields.iter().enumerate() {
+            let branches = Vec::from_iter(self.feeds.iter().map(|feed| feed.columns[at].clone()));
+            let shapes = branches.iter().map(Definition::shape).collect();
+            let first = *firsts.entry(shapes).or_insert(at);
+            let is_copy = self.feeds.iter().all(|feed| {
+                let (own, other) = (&feed.columns[at], &feed.columns[first]);
+                difference(own, other).or(difference(other, own)).is_none()
+            });
+            let column = if is_copy { first } else { at };
+            let op = Op::Input { input, column };
+            self.columns.push(Definition::input(op, field, &branches));
         }
     }
 
-    /// The definitions of the schema's columns, without the arithmetic before this stage.
+    /// The definitions of the schema's columns.
     pub fn whole_columns(&self) -> Vec<Definition> {
         let mut columns = self.columns.clone();
-        for column in &mut columns {
-            column.arithmetic = 0;
-            column.cuts = 0;
+        if self.is_packed {
+            let fields = columns.split_off(self.key_count());
+            columns.push(Definition::call(Op::Call("ROW".to_owned()), "ROW", fields));
         }
-        let Some(packed) = &self.packed else {
-            return columns;
-        };
-        let (keys, fields) = columns.split_at(self.key_count());
-        [keys, &[packed.clone().with_fields(fields.to_vec())]].concat()
+        columns
     }
 
     /// The number of columns that are not fields of a [`PACKED_ROW`].
     pub fn key_count(&self) -> usize {
-        self.schema.fields().len() - usize::from(self.packed.is_some())
+        self.schema.fields().len() - usize::from(self.is_packed)
+    }
+
+    pub fn is_updating(&self) -> bool {
+        self.feeds.iter().any(|feed| feed.is_updating)
     }
 
     /// The schema with other names, one per field.
@@ -206,28 +189,25 @@ impl<'a> Stage<'a> {
         kind: Kind,
         mut inputs: Vec<Input>,
     ) -> Result<Self> {
-        for input in &mut inputs {
-            if matches!(&kind, Kind::GroupAggregate(spec) if keeps_a_row(spec)) {
-                input.unpack();
-            }
-            input.merge_feeds();
-        }
-        match &kind {
-            Kind::Source(source) => {
-                let schema = decode(&source.read_schema)?;
-                let columns = meaning::read_columns(&source.table, &schema);
-                inputs = vec![Input::new(&schema, columns, Vec::new())];
-            }
-            Kind::Sink(sink) => {
-                let fields = decode(&sink.schema)?.fields().to_vec();
-                for input in inputs
-                    .iter_mut()
-                    .filter(|input| input.fields.len() == fields.len())
-                {
-                    input.fields.clone_from(&fields);
+        for (number, input) in inputs.iter_mut().enumerate() {
+            match &kind {
+                Kind::GroupAggregate(spec) if keeps_a_row(spec) => input.unpack(),
+                Kind::Sink(sink) => {
+                    let fields = decode(&sink.schema)?.fields().to_vec();
+                    if fields.len() == input.fields.len() {
+                        input.fields = fields;
+                    }
                 }
+                _ => {}
             }
-            _ => {}
+            input.define_columns(number);
+        }
+        if let Kind::Source(source) = &kind {
+            let schema = decode(&source.read_schema)?;
+            inputs = vec![Input {
+                columns: meaning::read_columns(&source.table, &schema, false),
+                ..Input::new(&schema, Vec::new())
+            }];
         }
         Ok(Self {
             index,
@@ -241,7 +221,11 @@ impl<'a> Stage<'a> {
 
     /// Whether it keeps the rows of each key of a sink.
     pub fn is_materializer(&self) -> bool {
-        self.inputs.iter().any(|input| input.packed.is_some())
+        self.inputs.iter().any(|input| input.is_packed)
+    }
+
+    pub fn has_updating_input(&self) -> bool {
+        self.inputs.iter().any(Input::is_updating)
     }
 
     /// Each feed with the number of its input.
@@ -251,46 +235,13 @@ impl<'a> Stage<'a> {
     }
 
     /// The definitions of the columns that it emits.
-    pub fn output(&self) -> Vec<Definition> {
-        let inputs: Vec<Vec<Definition>> = self.inputs.iter().map(Input::whole_columns).collect();
-        let mut columns = meaning::stage_output(&self.kind, &inputs, &self.calls);
-        self.note_sums(&mut columns);
-        columns
-    }
-
-    /// An integer SUM is wide in the state, but its result must fit the type of its argument.
-    fn note_sums(&self, output: &mut [Definition]) {
-        let Some(input) = self.inputs.first() else {
-            return;
-        };
-        let (first, calls): (usize, Vec<&v1::AggregateCall>) = match &self.kind {
-            Kind::GroupAggregate(spec) => {
-                (spec.key_columns.len(), spec.aggregates.iter().collect())
-            }
-            Kind::WindowAggregate(spec) => {
-                (spec.key_columns.len(), spec.aggregates.iter().collect())
-            }
-            Kind::OverAggregate(spec) => (
-                input.fields.len(),
-                spec.calls
-                    .iter()
-                    .filter_map(|over| over.call.as_ref())
-                    .collect(),
-            ),
-            _ => return,
-        };
-        for (result, call) in output.iter_mut().skip(first).zip(calls) {
-            let argument = call
-                .arguments
-                .first()
-                .and_then(|at| input.fields.get(*at as usize));
-            if let Some(argument) = argument
-                && call.function.contains("SUM")
-                && argument.data_type().is_integer()
-            {
-                result.note_arithmetic(argument.data_type());
-            }
-        }
+    pub fn output(&self) -> Result<Vec<Definition>> {
+        let inputs = Vec::from_iter(self.inputs.iter().map(Input::whole_columns));
+        let columns = meaning::stage_output(&self.kind, &inputs, &self.calls)?;
+        Ok(meaning::fitted(
+            columns,
+            &*decode(&self.operator.output_schema)?,
+        ))
     }
 }
 

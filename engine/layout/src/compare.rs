@@ -13,7 +13,6 @@ use crate::stored_row::{RowRewrite, StreamColumn};
 use crate::tables::row_store::tells_waiting_rows;
 use crate::tables::{JoinFormat, PACKED_ROW, join};
 use crate::types::{casts, shares_bytes, sql_type, widens};
-use crate::wording::spelled_out;
 
 /// Why a snapshot can't be restored: names the operator and the column.
 pub type Refusal = String;
@@ -36,7 +35,7 @@ pub fn check_operator(
     new: &v1::OperatorDescription,
 ) -> Result<Migration, Refusal> {
     let refuse = |what: String| {
-        let (name, what) = (&new.operator_name, spelled_out(&what, new));
+        let name = &new.operator_name;
         Err(format!(
             "operator '{name}' (uid {}): {what}",
             new.operator_uid
@@ -69,8 +68,13 @@ pub fn check_operator(
     })
 }
 
-/// What is different about the columns of a state that can be carried over, in words.
-pub fn changes(old: &v1::OperatorDescription, new: &v1::OperatorDescription) -> String {
+/// What is different about the columns of a state that can be carried over, in words. The functions say how to show an old and a
+/// new name.
+pub fn changes(
+    old: &v1::OperatorDescription,
+    new: &v1::OperatorDescription,
+    [shown_before, shown]: [&dyn Fn(&str) -> String; 2],
+) -> String {
     let tables = |description: &v1::OperatorDescription| {
         let tables = description.tables.iter();
         tables
@@ -82,8 +86,7 @@ pub fn changes(old: &v1::OperatorDescription, new: &v1::OperatorDescription) -> 
     } else {
         "NULL in old rows"
     };
-    let dropping = |name: &str| format!("'{}' is dropped", spelled_out(name, old));
-    let shown = |name: &str| spelled_out(name, new);
+    let dropping = |name: &str| format!("'{}' is dropped", shown_before(name));
     let (old, new) = (tables(old), tables(new));
     let is_left = |table: &Table| new.iter().any(|other| other.name == table.name);
     let (old, dropped): (Vec<Table>, Vec<Table>) = old.into_iter().partition(is_left);

@@ -141,8 +141,6 @@ pub fn describe_operator(placed: &Placed<'_>) -> Result<v1::OperatorDescription>
         operator_name: placed.operator.name.clone(),
         kind: kind.to_owned(),
         detail: detail + held,
-        lineage: placed.operator.lineage.clone(),
-        unfiltered_lineage: placed.operator.unfiltered_lineage.clone(),
         tables,
         ..Default::default()
     })

@@ -23,7 +23,6 @@ pub mod tables;
 mod tests;
 pub mod types;
 mod vertex_inputs;
-pub mod wording;
 
 pub use compare::check_operator;
 pub use migrate::Migration;

@@ -117,6 +117,7 @@ fn judge(old: &v1::JobGraph, new: &v1::JobGraph) -> std::result::Result<v1::Edit
         max_parallelism: old.max_parallelism,
         operators: descriptions.iter().map(part).collect(),
         descriptions,
+        graph: weir_edits::stored_graph(old, CONNECTORS),
         ..Default::default()
     };
     Ok(weir_edits::judge(new, manifest, false, CONNECTORS)?

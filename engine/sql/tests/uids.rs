@@ -8,7 +8,7 @@ use weir_sql::{StatementResult, parse_script};
 
 use crate::plans::session;
 
-/// The UID and lineages of a query's sink, which depend on those of all other operators.
+/// The UID of a query's sink, which depends on those of all other operators.
 fn identities(script: &str) -> String {
     let mut session = session(include_str!("nexmark.sql"));
     for (name, kind) in [("f", Kind::Scalar), ("g", Kind::Table)] {
@@ -29,7 +29,7 @@ fn identities(script: &str) -> String {
         panic!("{script} does not end with a query");
     };
     let sink = query.graph.vertices.last().unwrap().chain.last().unwrap();
-    format!("{} {} {}", sink.uid, sink.lineage, sink.unfiltered_lineage)
+    sink.uid.clone()
 }
 
 #[test]

@@ -55,6 +55,10 @@ pub fn is_same_plan(left: &v1::JobGraph, right: &v1::JobGraph) -> bool {
         let vertices = graph.vertices.iter_mut();
         for operator in vertices.flat_map(|vertex| &mut vertex.chain) {
             operator.properties = None;
+            // Only releases before 0.4.0 have planned these.
+            if !matches!(operator.kind, Some(v1::operator::Kind::Hosted(_))) {
+                (operator.lineage, operator.unfiltered_lineage) = Default::default();
+            }
         }
         graph
     });

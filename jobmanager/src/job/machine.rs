@@ -63,7 +63,8 @@ pub struct Former {
     pub slots: Arc<Placement>,
 }
 
-pub(super) type Descriptions = Arc<std::sync::OnceLock<Vec<v1::OperatorDescription>>>;
+/// The `descriptions` and the `graph` of a job's manifests.
+pub(super) type Descriptions = Arc<std::sync::OnceLock<(Vec<v1::OperatorDescription>, Vec<u8>)>>;
 
 /// What all states share.
 #[derive(Debug)]

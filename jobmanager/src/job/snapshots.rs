@@ -89,19 +89,22 @@ pub(super) async fn carry_out(
             operators,
         } => {
             // Without descriptions a snapshot can be restored, but not read.
-            let describe = || {
-                weir_edits::describe(&graph, jobs.env.connectors).unwrap_or_else(|error| {
-                tracing::warn!(job = %fence.job_id, checkpoint = id, "failed to describe the state schema: {error}");
-                Vec::new()
-            })
-            };
+            let (descriptions, stored_graph) = descriptions.get_or_init(|| {
+                let connectors = jobs.env.connectors;
+                let described = weir_edits::describe(&graph, connectors).unwrap_or_else(|error| {
+                    tracing::warn!(job = %fence.job_id, checkpoint = id, "failed to describe the state schema: {error}");
+                    Vec::new()
+                });
+                (described, weir_edits::stored_graph(&graph, connectors))
+            });
             let commit_status = match is_transactional {
                 true => v1::CommitStatus::Unconfirmed,
                 false => v1::CommitStatus::Unspecified,
             };
             let manifest = v1::Manifest {
                 commit_status: commit_status.into(),
-                descriptions: descriptions.get_or_init(describe).clone(),
+                descriptions: descriptions.clone(),
+                graph: stored_graph.clone(),
                 checkpoint_id: id,
                 kind: kind.into(),
                 drained,

@@ -75,7 +75,7 @@ fn assert_current_form(old: &v1::JobGraph, new: Option<&v1::JobGraph>, directory
 }
 
 /// The savepoint must fit the stored plan, and the script unless the refusal names the plan. So must the next savepoint of that
-/// plan's job, which has today's descriptions.
+/// plan's job, which has its graph.
 fn refusals(old: &v1::JobGraph, mut new: v1::JobGraph, directory: &Path) -> Vec<String> {
     let mut stored = manifest(&directory.join("savepoint/_metadata"));
     let of_plan = refusal(old, &stored);
@@ -94,6 +94,7 @@ fn refusals(old: &v1::JobGraph, mut new: v1::JobGraph, directory: &Path) -> Vec<
         Some(refusal) => Some(refusal),
         None => {
             stored.descriptions = weir_edits::describe(old, CONNECTORS).unwrap();
+            stored.graph = weir_edits::stored_graph(old, CONNECTORS);
             refusal(&new, &stored).map(|refusal| format!("the next savepoint: {refusal}"))
         }
     };

@@ -1,9 +1,11 @@
 //! Edited jobs go on from savepoints if their state fits; else these are refused before anything runs.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use serde_json::{Value, json};
 use weir_connectors::CONNECTORS;
+use weir_proto::v1::Manifest;
 use weir_sql::SessionDefaults;
 use weir_tests::resume::{
     BOTH, Place, case, manifest_folder, moved, newest, parsed, uninterrupted, versions,
@@ -23,8 +25,21 @@ fn edited(case: &Case, edits: Edits<'_>) -> Vec<Value> {
     );
     let earlier = Place::new(&[]);
     let savepoint = moved(case, versions(case).last().unwrap(), &earlier);
+    let path = manifest_folder(savepoint.path()).join("_metadata");
+    let manifest = with_graph(&path, case, &place, &earlier);
+    std::fs::write(path, weir_snapshot::manifest::encode(&manifest)).unwrap();
     place.run_script(&script, Some(savepoint.path()), 3).fine();
     parsed(&read_lines(&place.output()).unwrap())
+}
+
+/// A stored manifest with the plan of its script, as an application supplies that.
+fn with_graph(path: &Path, case: &Case, input: &Place, output: &Place) -> Manifest {
+    let script = case.script(&input.input(), &output.output(), Run::default());
+    let graphs = weir_sql::plan_script(&script, SessionDefaults::new(CONNECTORS)).unwrap();
+    Manifest {
+        graph: weir_edits::stored_graph(&graphs[0], CONNECTORS),
+        ..weir_snapshot::manifest::decode(&std::fs::read(path).unwrap()).unwrap()
+    }
 }
 
 fn edit(script: &str, edits: Edits<'_>) -> String {
@@ -190,8 +205,8 @@ fn what_does_not_fit_is_refused_by_name() {
         let place = Place::new(BOTH);
         let script = case(name).script(&place.input(), &place.output(), Run::default());
         let graphs = weir_sql::plan_script(&edit(&script, edits), SessionDefaults::new(CONNECTORS));
-        let stored = std::fs::read(newest(name).join("_metadata")).unwrap();
-        let manifest = weir_snapshot::manifest::decode(&stored).unwrap();
+        let path = newest(name).join("_metadata");
+        let manifest = with_graph(&path, case(name), &place, &Place::new(&[]));
         let judged = weir_edits::judge(&graphs.unwrap()[0], manifest, false, CONNECTORS);
         let refusal = judged.unwrap_err().message;
         assert!(
@@ -227,8 +242,17 @@ fn rows_in_flight_have_the_columns_that_they_have() {
     let checkpoint = manifest_folder(&IN_FLIGHT.stored(&version).join("snapshot"));
     let script = IN_FLIGHT.script(&place.input(), &place.output(), Run::default());
     let dropped = edit(&script, &[(", total INT", ""), (", SUM(price)", "")]);
-    place.run_script(&dropped, Some(&checkpoint), 2).refuses(&[
+    let outcome = place.run_script(&dropped, Some(&checkpoint), 2);
+    outcome.refuses(&["'GroupAggregate'", "unchanged script first"]);
+
+    let path = checkpoint.join("_metadata");
+    let manifest = with_graph(&path, &IN_FLIGHT, &place, &Place::new(&[]));
+    let graphs = weir_sql::plan_script(&dropped, SessionDefaults::new(CONNECTORS)).unwrap();
+    let judged = weir_edits::judge(&graphs[0], manifest, false, CONNECTORS);
+    let refusal = judged.unwrap_err().message;
+    let parts = [
         "in-flight data for operator 'GroupAggregate'",
         "a savepoint",
-    ]);
+    ];
+    assert!(parts.iter().all(|part| refusal.contains(part)), "{refusal}");
 }

@@ -7,7 +7,6 @@ use weir_proto::v1::edit_verdict::Kind as VerdictKind;
 
 use super::parts::lost;
 use crate::matching::Matching;
-use crate::upgrade::may_lack_null_rows;
 
 /// The most results that a verdict names.
 const LIMITATIONS_MAX: usize = 6;
@@ -17,8 +16,8 @@ const LIMITATIONS_MAX: usize = 6;
 pub struct Edit {
     /// `None` for a Flink program, whose state is opaque.
     pub verdict: Option<v1::EditVerdict>,
-    /// Whether state or a sink holds values that the job would now compute or decode differently.
-    pub changes_values: bool,
+    /// The SQL tables that may keep a key or a row that the job would not produce from all input.
+    pub changes_keys: BTreeSet<String>,
     /// See `Unnest.retracts_null_rows`.
     may_lack_null_rows: bool,
     added_accumulators: BTreeMap<String, BTreeMap<String, u32>>,
@@ -85,8 +84,8 @@ impl Edit {
                 summary: clauses.join("; "),
                 excludes_backfill,
             }),
-            changes_values: matching.changes_values,
-            may_lack_null_rows: may_lack_null_rows(manifest),
+            changes_keys: matching.changes_keys.clone(),
+            may_lack_null_rows: matching.may_lack_null_rows,
             added_accumulators: matching.added_accumulators.clone(),
         }
     }

@@ -1,6 +1,7 @@
 //! Edits a manifest, so that each operator of the job finds its state under its own UID.
 
 use weir_dataflow::state::{FIRST_SPLITS_LIST, SPLITS_LIST};
+use weir_layout::describe::find;
 use weir_layout::hosted::KIND;
 use weir_proto::v1;
 use weir_proto::v1::operator_state::Redistribution;
@@ -24,6 +25,16 @@ pub(super) fn rename_operators(manifest: &mut v1::Manifest, matching: &Matching)
             Some(successor) => uid.clone_from(&successor.uid),
             // Its UID may now be that of another operator.
             None => uid.push_str("-dropped"),
+        }
+    }
+}
+
+/// Task managers need no graph. The LOCAL phase of an aggregation has a layout, which its types change, but keeps no entries.
+pub(super) fn forget_plan(manifest: &mut v1::Manifest, wanted: &[v1::OperatorDescription]) {
+    manifest.graph.clear();
+    for part in &mut manifest.operators {
+        if find(wanted, &part.operator_uid).is_none() {
+            part.state_schema.clear();
         }
     }
 }

@@ -94,20 +94,13 @@ pub(super) fn refuse_lost_state(
     let untaken = Vec::from_iter(
         untaken.filter(|(_, uid)| matching.taker(uid).is_none() && seen.insert(*uid)),
     );
-    let replaced = untaken.iter().map(|(_, uid)| uid.as_str());
-    let followers = followers(
-        manifest,
-        replaced
-            .filter(|uid| matching.replacement(uid).is_some())
-            .collect(),
-    );
     let mut objections = matching.objections.clone();
     let mut refusals = Vec::new();
     for (name, uid) in untaken {
         match (matching.successor(uid), matching.replacement(uid)) {
             (Some(successor), _) => refusals.push(why_not_taken(name, uid, successor)),
             (None, Some(replacement)) => refusals.push(why_replaced(replacement, &mut objections)),
-            (None, None) if followers.contains(uid.as_str()) => {}
+            (None, None) if matching.follows_replaced(uid) => {}
             (None, None) => refusals.push(format!(
                 "there is state of operator '{name}' (uid {uid}), which the job does not \
                  have; {WAY_TO_DROP}{}",
@@ -128,23 +121,6 @@ pub(super) fn refuse_lost_state(
     }
 }
 
-/// Adds the operators of the snapshot that the rows of `uids` reach.
-fn followers<'a>(manifest: &'a v1::Manifest, mut uids: BTreeSet<&'a str>) -> BTreeSet<&'a str> {
-    let mut pending = Vec::from_iter(uids.iter().copied());
-    while let Some(uid) = pending.pop() {
-        for old in &manifest.descriptions {
-            let mut feeds = old
-                .definition
-                .iter()
-                .flat_map(|definition| &definition.feeds);
-            if feeds.any(|feed| feed.from_uid == uid) && uids.insert(&old.operator_uid) {
-                pending.push(&old.operator_uid);
-            }
-        }
-    }
-    uids
-}
-
 /// Takes the objections that follow from the replacement out of `objections`, so that one edit gives one line.
 fn why_replaced(
     replacement: &Replacement,
@@ -154,6 +130,7 @@ fn why_replaced(
         operator,
         cause,
         downstream,
+        ..
     } = replacement;
     let mut consequence = "";
     for (_, own) in objections
@@ -195,7 +172,7 @@ pub(super) fn refuse_edited_in_flight(
     let edited = manifest.operators.iter().find(|operator| {
         let taker = matching.taker(&operator.operator_uid);
         operator.in_flight.is_some()
-            && taker.is_some_and(|uid| uid != operator.operator_uid || matching.migrates)
+            && taker.is_some_and(|uid| uid != operator.operator_uid || matching.migrates())
     });
     match edited {
         None => Ok(()),

@@ -58,11 +58,10 @@ fn manifest(parts: &[(&str, &str)]) -> v1::Manifest {
     }
 }
 
-fn description(uid: &str, kind: &str, lineage: &str) -> v1::OperatorDescription {
+fn description(uid: &str, kind: &str) -> v1::OperatorDescription {
     v1::OperatorDescription {
         operator_uid: uid.to_owned(),
         kind: kind.to_owned(),
-        lineage: lineage.to_owned(),
         ..Default::default()
     }
 }
@@ -76,7 +75,7 @@ fn a_refusal_offers_no_backfill_with_connector_jars() {
     };
     for (kind, is_offered) in [("source", true), (KIND, false)] {
         let mut snapshot = manifest(&[]);
-        snapshot.descriptions = vec![description("old", kind, "")];
+        snapshot.descriptions = vec![description("old", kind)];
         let can_backfill = !involves_hosted_operators(&two_vertices(), &snapshot);
         let text = objection_text(&objection, can_backfill);
         assert_eq!(text.contains("backfill"), is_offered, "{text}");
@@ -97,7 +96,7 @@ fn state_that_nobody_takes_is_refused_by_name_unless_allowed() {
 fn the_operator_that_may_have_been_meant_is_compared() {
     let job = two_vertices();
     let mut snapshot = manifest(&[("gone", "numbers"), ("uid-2", "operator 2")]);
-    snapshot.descriptions = vec![description("gone", "source", "")];
+    snapshot.descriptions = vec![description("gone", "source")];
     snapshot.descriptions[0].detail = "kafka".to_owned();
     let refusal = fit(&job, snapshot, false).unwrap_err().message;
     assert!(refusal.contains("'numbers' (uid gone)"), "{refusal}");
@@ -133,7 +132,7 @@ fn another_jobs_snapshot_is_refused_even_if_state_may_be_dropped() {
 #[test]
 fn an_operator_of_another_kind_is_refused_by_name() {
     let mut snapshot = manifest(&[("uid-1", "operator 1")]);
-    snapshot.descriptions = vec![description("uid-1", "window-join", "")];
+    snapshot.descriptions = vec![description("uid-1", "window-join")];
     let refusal = fit(&two_vertices(), snapshot, false).unwrap_err().message;
     assert!(
         refusal.contains("operator 'operator 1' (uid uid-1)"),
@@ -144,10 +143,11 @@ fn an_operator_of_another_kind_is_refused_by_name() {
 
 #[test]
 fn rows_in_flight_to_an_edited_operator_or_to_none_are_refused_by_name() {
-    let mut job = two_vertices();
-    job.vertices[0].chain[0].lineage = "numbers".to_owned();
+    let (job, mut old) = (two_vertices(), two_vertices());
+    "old-uid".clone_into(&mut old.vertices[0].chain[0].uid);
     let mut snapshot = manifest(&[("old-uid", "operator 1"), ("uid-2", "operator 2")]);
-    snapshot.descriptions = vec![description("old-uid", "source", "numbers")];
+    snapshot.descriptions = crate::describe_state(&old).unwrap();
+    snapshot.graph = crate::stored_graph(&old, ConnectorRegistry::EMPTY);
     snapshot.operators[0].keyed = None;
     snapshot.operators[0].in_flight = Some(v1::InFlight::default());
     let refusal = fit(&job, snapshot.clone(), true).unwrap_err().message;
@@ -163,29 +163,22 @@ fn rows_in_flight_to_an_edited_operator_or_to_none_are_refused_by_name() {
 }
 
 #[test]
-fn an_edited_operator_is_found_by_its_lineage_if_it_is_the_only_one() {
-    let mut job = two_vertices();
-    job.vertices[0].chain[0].lineage = "numbers".to_owned();
+fn a_job_supplies_the_graph_that_its_snapshot_lacks() {
+    let (mut job, mut old) = (two_vertices(), two_vertices());
+    "old-uid".clone_into(&mut old.vertices[0].chain[0].uid);
     let mut snapshot = manifest(&[("old-uid", "operator 1"), ("uid-2", "operator 2")]);
-    snapshot.descriptions = vec![
-        description("old-uid", "source", "numbers"),
-        description("uid-2", "sink", ""),
-    ];
-    let fitted = fit(&job, snapshot.clone(), false).unwrap();
-    let uids: Vec<_> = fitted
-        .operators
-        .iter()
-        .map(|o| o.operator_uid.as_str())
-        .collect();
-    assert_eq!(uids, ["uid-1", "uid-2"]);
-    assert_eq!(fitted.descriptions[0].operator_uid, "uid-1");
+    snapshot.descriptions = crate::describe_state(&old).unwrap();
+    let refusal = fit(&job, snapshot.clone(), false).unwrap_err().message;
+    assert!(refusal.contains("unchanged script first"), "{refusal}");
 
-    snapshot.operators.push(part("third", "operator 3"));
-    snapshot
-        .descriptions
-        .push(description("third", "source", "numbers"));
+    job.restored_graph = crate::stored_graph(&old, ConnectorRegistry::EMPTY);
+    let fitted = fit(&job, snapshot.clone(), false).unwrap();
+    let uids = Vec::from_iter(fitted.operators.iter().map(|part| &part.operator_uid));
+    assert_eq!(uids, ["uid-1", "uid-2"]);
+
+    snapshot.graph = vec![255];
     let refusal = fit(&job, snapshot, false).unwrap_err().message;
-    assert!(refusal.contains("'operator 1' (uid old-uid)"), "{refusal}");
+    assert!(refusal.contains("is damaged"), "{refusal}");
 }
 
 #[test]

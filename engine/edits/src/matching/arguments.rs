@@ -5,20 +5,16 @@ use std::collections::BTreeSet;
 
 use weir_layout::Table;
 use weir_layout::tables::{all_fields, schema_of};
-use weir_layout::wording::spelled_out;
 use weir_proto::v1;
 
-use crate::change::Change;
-use crate::text::aggregate_function;
-
-/// Returns `old` with the accumulator names of `new`, and one change for each edited call.
+/// Returns `old` with the accumulator names of `new`, and both names of each edited call.
 ///
 /// `None` unless both have the same functions in the same positions. Otherwise it is unclear
 /// which call replaces which.
 pub(super) fn renamed(
     old: &v1::OperatorDescription,
     new: &v1::OperatorDescription,
-) -> Option<(v1::OperatorDescription, Vec<Change>)> {
+) -> Option<(v1::OperatorDescription, Vec<(String, String)>)> {
     let is_aggregation = matches!(old.kind.as_str(), "group-aggregate" | "window-aggregate");
     if !is_aggregation || old.tables.len() != new.tables.len() {
         return None;
@@ -48,10 +44,35 @@ pub(super) fn renamed(
         if has_moved || aggregate_function(was)? != aggregate_function(is)? {
             return None;
         }
-        changes.push(Change::Argument {
-            was: spelled_out(was, old),
-            is: spelled_out(is, new),
-        });
+        changes.push((was.clone(), is.clone()));
     }
     (!changes.is_empty()).then_some((renamed, changes))
+}
+
+/// The function in the name of an accumulator, and whether it has DISTINCT.
+fn aggregate_function(call: &str) -> Option<(&str, bool)> {
+    let (function, argument) = call.split_once('(')?;
+    // The name and result type of a Python aggregate are the first field of its argument.
+    let function = if function == "PYTHON" {
+        argument.split_once("ROW('")?.1.split('\'').next()?
+    } else {
+        function
+    };
+    Some((function, argument.starts_with("DISTINCT ")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn python_aggregates_differ_by_name_and_result_type() {
+        let total = aggregate_function("PYTHON(ROW('total BIGINT', a))");
+        assert_eq!(
+            total,
+            aggregate_function("PYTHON(ROW('total BIGINT', a + 1))")
+        );
+        assert_ne!(total, aggregate_function("PYTHON(ROW('total DOUBLE', a))"));
+        assert_ne!(total, aggregate_function("PYTHON(ROW('mean BIGINT', a))"));
+    }
 }

@@ -1,117 +1,108 @@
-//! Finds the values that have the same definition as before, but are computed in other types.
+//! Finds the values that have the same shape as before, but may differ for an earlier row.
 
-use weir_dataflow::schema::decode_schema;
-use weir_layout::types::widens;
-use weir_layout::wording::plain;
-use weir_proto::v1;
+use std::collections::BTreeSet;
 
-use crate::definition::{Cause, Definition, Doubt};
-use crate::identity::arithmetic::{cuts_differently, difference, entries, join_condition};
-use crate::stage::Stage;
+use weir_dataflow::Result;
+use weir_proto::v1::operator::Kind;
+
+use super::columns::Origin;
+use super::feeds::FeedPairs;
+use super::{Context, differences};
+use crate::decoding;
+use crate::definition::{Cause, Definition, Difference, Doubt, difference};
+use crate::stage::{Feed, Stage};
 
 pub(super) const OVERFLOW_REMAINS: &str =
     "results of a value that did overflow stay wrong until a backfill, even after its deletion";
 
-/// Marks the columns, feeds and condition of a stage that continues `old`.
+/// Marks the columns and feeds of a stage. `origins` has those of each input.
 pub(super) fn mark(
+    context: &Context<'_>,
     stage: &mut Stage<'_>,
-    old: &v1::OperatorDescription,
-    new: &v1::OperatorDescription,
-) {
-    // Unlike those of `new`, these have the table names of the snapshot.
-    let own = entries(stage);
-    let doubt = |value: &Definition| {
-        if cuts_differently(value, &old.definitions, &own) {
-            let reason = format!(
-                "{} cuts strings in only one of the versions",
-                plain(value.text())
-            );
-            return Some(Doubt {
-                reason: reason.into(),
-                cause: Cause::Redefinition,
-            });
-        }
-        let cause = difference(value, &old.definitions, &own);
-        worse(
-            value.doubt.clone(),
-            cause.map(|cause| retyped(value, cause)),
-        )
-    };
-    stage.doubts = Vec::from_iter(join_condition(stage).as_ref().and_then(doubt));
-    // A snapshot without definitions has only the types of what is stored.
-    let widened = if old.definition.is_none() {
-        widened_columns(old, new)
-    } else {
-        Vec::new()
-    };
-    for input in &mut stage.inputs {
-        for feed in &mut input.feeds {
-            let worst = feed.selectors().map(doubt).fold(None, worse);
-            feed.doubts.extend(worst);
-            for (column, branch) in input.columns.iter_mut().zip(&feed.columns) {
-                column.doubt = worse(column.doubt.take(), doubt(branch));
-            }
-        }
-        for (column, field) in input.columns.iter_mut().zip(&input.fields) {
-            let holds_it = |stored: &String| {
-                stored == field.name() || stored.ends_with(&format!("({})", field.name()))
-            };
-            if column.arithmetic != 0 && widened.iter().any(holds_it) {
-                column.doubt = worse(column.doubt.take(), Some(retyped(column, Cause::Overflow)));
+    pairs: &FeedPairs<'_>,
+    origins: &[Vec<Origin>],
+) -> Result<()> {
+    let mut olds = pairs.old.iter();
+    for (input, origins) in stage.inputs.iter_mut().zip(origins) {
+        for (feed, old) in input.feeds.iter_mut().zip(&mut olds) {
+            let Some(old) = old else { continue };
+            let doubts = of_rows(context, old, feed)?;
+            feed.doubts.extend(doubts);
+            for ((column, is), origin) in input.columns.iter_mut().zip(&feed.columns).zip(origins) {
+                if let Origin::Same(from) = origin {
+                    let own = between(context, &old.columns[*from], is);
+                    column.doubt = Doubt::worst(own.into_iter().chain(column.doubt.take()));
+                }
             }
         }
     }
+    Ok(())
 }
 
-/// Whether an earlier record may now reach the stage with other values.
-pub(super) fn reads_other_values(stage: &Stage<'_>) -> bool {
-    let mut doubts = stage.feeds().flat_map(|(_, feed)| {
-        feed.doubts
-            .iter()
-            .chain(feed.columns.iter().flat_map(|column| &column.doubt))
-    });
-    doubts.any(|doubt| doubt.cause >= Cause::Decoding)
+/// Both have the same shape.
+pub(super) fn between(context: &Context<'_>, old: &Definition, new: &Definition) -> Option<Doubt> {
+    let (cause, clause) = match difference(old, new)? {
+        Difference::Overflow => (Cause::Overflow, "may have overflowed in its previous type"),
+        Difference::Conversion if context.previous.is_earlier => (
+            Cause::Coverage,
+            "was cut, rounded or compared in another way by the earlier release",
+        ),
+        Difference::Conversion => (
+            Cause::Redefinition,
+            "cuts strings, rounds or replaces errors in another way now",
+        ),
+        Difference::Values => (Cause::Values, "had other types or conversions"),
+    };
+    Some(Doubt::new(cause, format!("{} {clause}", new.text())))
 }
 
-fn worse(first: Option<Doubt>, second: Option<Doubt>) -> Option<Doubt> {
-    second
-        .into_iter()
-        .chain(first)
-        .max_by_key(|doubt| doubt.cause)
-}
-
-fn retyped(value: &Definition, cause: Cause) -> Doubt {
-    let reason = format!(
-        "{} may have overflowed or been rounded in its previous type",
-        plain(value.text())
-    );
-    Doubt {
-        reason: reason.into(),
-        cause,
-    }
-}
-
-/// The names of the stored integers that are wider now. The values of an aggregate are in a table with its name.
-fn widened_columns(old: &v1::OperatorDescription, new: &v1::OperatorDescription) -> Vec<String> {
-    let mut names = Vec::new();
-    for table in &new.tables {
-        let stored = old.tables.iter().find(|stored| stored.name == table.name);
-        let (Some(Ok(stored)), Ok(wanted)) = (
-            stored.map(|stored| decode_schema(&stored.schema)),
-            decode_schema(&table.schema),
-        ) else {
-            continue;
+/// Why a feed may pass other rows than the one that it continues. Added and removed filters and steps have rules of their own.
+fn of_rows(context: &Context<'_>, old: &Feed, feed: &Feed) -> Result<Vec<Doubt>> {
+    let [before, now] =
+        [old, feed].map(|feed| BTreeSet::from_iter(feed.selectors().map(Definition::exact)));
+    let mut worst = Vec::from_iter(feed.selectors().filter_map(|is| is.doubt.clone()));
+    for is in feed.selectors().filter(|_| before != now) {
+        let is_open = |was: &&Definition| {
+            was.shape() == is.shape()
+                && !(before.contains(&is.exact()) && now.contains(&was.exact()))
         };
-        for field in wanted.fields() {
-            let is = field.data_type();
-            let was = stored
-                .field_with_name(field.name())
-                .map(|field| field.data_type());
-            if was.is_ok_and(|was| was.is_integer() && was != is && widens(was, is)) {
-                names.push(field.name().clone());
-                names.extend((field.name() == "value").then(|| table.name.clone()));
-            }
+        let olds = old.selectors().filter(is_open);
+        worst.extend(olds.filter_map(|was| between(context, was, is)));
+    }
+    let mut doubts = Vec::from_iter(Doubt::worst(worst));
+    let paths = [&old.other_operators[..], &feed.other_operators];
+    doubts.extend(differences::of_paths(context, paths, "the query"));
+    let mut old_steps = Vec::from_iter(old.steps.iter().zip(&old.step_operators));
+    for (step, index) in feed.steps.iter().zip(&feed.step_operators) {
+        if let Some(at) = (old_steps.iter()).position(|(was, _)| was.shape() == step.shape()) {
+            doubts.extend(of_step(context, *old_steps.remove(at).1, *index)?);
         }
     }
-    names
+    Ok(doubts)
+}
+
+/// Takes the positions of its operator in both flows.
+fn of_step(context: &Context<'_>, old: usize, new: usize) -> Result<Vec<Doubt>> {
+    let operators = [
+        context.previous.flow.operator(old),
+        context.flow.operator(new),
+    ];
+    let tables = operators.map(|operator| match &operator.kind {
+        Some(Kind::LookupJoin(spec)) => spec.table.as_ref(),
+        _ => None,
+    });
+    let [Some(was), Some(is)] = tables else {
+        let owner = format!("'{}'", operators[1].name);
+        return Ok(differences::of_paths(context, [&[old], &[new]], &owner));
+    };
+    let owner = format!("lookup table '{}'", is.table);
+    let mut doubts = differences::of_paths(context, [&[old], &[new]], &owner);
+    let decoding = decoding::compare((was, context.previous.is_earlier), is, context.connectors)?;
+    doubts.extend(decoding.records);
+    for column in decoding.columns {
+        let reason = format!("the type of a column of {owner} has changed");
+        doubts.extend(column.is_refined.then(|| Doubt::new(Cause::Values, reason)));
+        doubts.extend(column.doubt);
+    }
+    Ok(doubts)
 }

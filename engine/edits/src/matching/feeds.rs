@@ -1,16 +1,17 @@
 //! Pairs the paths into a stage with those into an operator of the snapshot.
 
-use weir_proto::v1::operator_definition::Feed as OldFeed;
+use std::collections::BTreeSet;
 
 use super::Context;
+use crate::definition::Definition;
 use crate::stage::{Feed, Stage};
 
 /// For each feed of a stage, in the order of [`Stage::feeds`], the old feed that it continues.
 #[derive(Default)]
 pub(super) struct FeedPairs<'a> {
-    pub old: Vec<Option<&'a OldFeed>>,
-    /// Old feeds that nothing continues.
-    pub removed: Vec<&'a OldFeed>,
+    pub old: Vec<Option<&'a Feed>>,
+    /// Old feeds that nothing continues, with the numbers of their inputs.
+    pub removed: Vec<(usize, &'a Feed)>,
 }
 
 impl<'a> FeedPairs<'a> {
@@ -18,37 +19,28 @@ impl<'a> FeedPairs<'a> {
     pub fn new(
         context: &Context<'_>,
         stage: &Stage<'_>,
-        old: &'a [OldFeed],
+        old: impl Iterator<Item = (usize, &'a Feed)>,
         needs_same_steps: bool,
     ) -> Self {
-        let mut removed: Vec<&OldFeed> = old.iter().collect();
+        let mut removed = Vec::from_iter(old);
         let mut pairs = vec![None; stage.feeds().count()];
-        let conditions: Vec<Vec<String>> =
-            stage.feeds().map(|(_, feed)| feed.conditions()).collect();
-        let has_same_columns = |old: &OldFeed, feed: &Feed| {
-            let mut columns = old.columns.iter();
-            columns.all(|old| feed.columns.iter().any(|column| column.text() == old))
-        };
         // Branches of a UNION ALL can come from one operator, so the most similar ones are paired first.
         for (needs_filters, needs_columns) in
             [(true, true), (true, false), (false, true), (false, false)]
         {
-            for (((input, feed), pair), conditions) in
-                stage.feeds().zip(&mut pairs).zip(&conditions)
-            {
-                let continues = |old: &&OldFeed| {
-                    old.input as usize == input
-                        && context.predecessors.get(&feed.from) == Some(&old.from_uid.as_str())
-                        && (old.steps == feed.steps || !(needs_same_steps || needs_filters))
-                        && (!needs_filters || old.filters == *conditions)
-                        && (!needs_columns || has_same_columns(old, feed))
+            let open = (stage.feeds().zip(&mut pairs)).filter(|(_, pair)| pair.is_none());
+            for ((input, feed), pair) in open {
+                let shapes = BTreeSet::from_iter(feed.columns.iter().map(Definition::shape));
+                let is_kept = |column: &Definition| shapes.contains(&column.shape());
+                let continues = |(old_input, old): &(usize, &Feed)| {
+                    *old_input == input
+                        && context.has_same_start(feed, old)
+                        && (old.has_steps_of(feed) || !(needs_same_steps || needs_filters))
+                        && (!needs_filters || old.conditions == feed.conditions)
+                        && (!needs_columns || old.columns.iter().all(is_kept))
                 };
-                if pair.is_none() {
-                    *pair = removed
-                        .iter()
-                        .position(continues)
-                        .map(|at| removed.remove(at));
-                }
+                let found = removed.iter().position(continues);
+                *pair = found.map(|at| removed.remove(at).1);
             }
         }
         Self {
@@ -61,7 +53,7 @@ impl<'a> FeedPairs<'a> {
     pub fn of<'s>(
         &'s self,
         stage: &'s Stage<'_>,
-    ) -> impl Iterator<Item = (usize, &'s Feed, Option<&'a OldFeed>)> {
+    ) -> impl Iterator<Item = (usize, &'s Feed, Option<&'a Feed>)> {
         stage
             .feeds()
             .zip(&self.old)
@@ -73,7 +65,7 @@ impl<'a> FeedPairs<'a> {
         &'s self,
         stage: &'s Stage<'_>,
         number: usize,
-    ) -> Vec<(&'s Feed, &'a OldFeed)> {
+    ) -> Vec<(&'s Feed, &'a Feed)> {
         let own = self.of(stage).filter(|(input, ..)| *input == number);
         own.filter_map(|(_, feed, old)| Some((feed, old?)))
             .collect()

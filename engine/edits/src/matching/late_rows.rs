@@ -2,10 +2,10 @@
 
 use arrow::temporal_conversions::timestamp_ms_to_datetime;
 use weir_dataflow::state::{EVENT_TIME_LIST, LATENESS_LIST, event_time};
-use weir_layout::describe::find;
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
 
+use super::previous::Old;
 use super::{Context, Findings, Objection};
 use crate::stage::Stage;
 
@@ -23,15 +23,15 @@ pub(super) fn waits_for_time(kind: &Kind) -> bool {
     )
 }
 
-/// `old_uid` is that of the operator whose state the stage takes.
+/// `old` is the operator whose state the stage takes.
 pub(super) fn follow(
     context: &mut Context<'_>,
     stage: &Stage<'_>,
-    old_uid: Option<&str>,
+    old: Option<&Old<'_>>,
     findings: &mut Findings,
 ) {
     let mut reasons = std::mem::take(&mut findings.late_rows);
-    if old_uid.is_some_and(|uid| reopens_windows(context, stage, uid)) {
+    if old.is_some_and(|old| reopens_windows(context, stage, old)) {
         findings.objections.push(Objection {
             operator: stage.operator.name.clone(),
             reason: "its allowed lateness is higher, and the state of Weir 0.2.0 does not say which windows were removed, unless the unchanged job runs first".to_owned(),
@@ -42,11 +42,11 @@ pub(super) fn follow(
         .feeds()
         .filter_map(|(_, feed)| context.late_rows.get(&feed.from));
     reasons.extend(inherited.flatten().cloned());
-    let Some(uid) = old_uid.filter(|_| waits_for_time(&stage.kind)) else {
+    let Some(old) = old.filter(|_| waits_for_time(&stage.kind)) else {
         context.late_rows.insert(stage.index, reasons);
         return;
     };
-    let lists = parts(context.manifest, uid)
+    let lists = parts(context.manifest, old.uid())
         .flat_map(|part| &part.states)
         .filter(|list| list.name == EVENT_TIME_LIST);
     let time = event_time(lists.flat_map(|list| &list.items)).and_then(timestamp_ms_to_datetime);
@@ -71,26 +71,14 @@ fn parts<'a>(
 }
 
 /// Whether the allowed lateness was raised, although the state does not say which windows were removed.
-fn reopens_windows(context: &Context<'_>, stage: &Stage<'_>, old_uid: &str) -> bool {
-    let Kind::WindowAggregate(v1::WindowAggregate {
-        firing: Some(firing),
-        ..
-    }) = &stage.kind
-    else {
-        return false;
-    };
-    let old = find(&context.manifest.descriptions, old_uid)
-        .and_then(|old| old.definition.as_ref()?.parameters.as_ref());
-    let is_raised = old.is_some_and(|old| {
-        let was = old
-            .by_name
-            .get("WindowFiring.allowed_lateness_ms")
-            .and_then(|was| was.values.first()?.parse().ok());
-        was.unwrap_or(0) < firing.allowed_lateness_ms
+fn reopens_windows(context: &Context<'_>, stage: &Stage<'_>, old: &Old<'_>) -> bool {
+    let [was, is] = [&old.stage.kind, &stage.kind].map(|kind| match kind {
+        Kind::WindowAggregate(spec) => spec.firing.map_or(0, |firing| firing.allowed_lateness_ms),
+        _ => 0,
     });
     // State that is derived from a running job's plan has no lists at all.
-    is_raised
-        && parts(context.manifest, old_uid).any(|part| {
+    was < is
+        && parts(context.manifest, old.uid()).any(|part| {
             !part.states.is_empty() && part.states.iter().all(|list| list.name != LATENESS_LIST)
         })
 }

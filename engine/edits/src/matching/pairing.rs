@@ -1,57 +1,34 @@
-//! Pairs the stages of one level with operators of a snapshot that has definitions.
+//! Pairs the stages of one level with those of the job that wrote the snapshot.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use weir_dataflow::Result;
-use weir_layout::compare::Refusal;
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
 
 use super::Context;
-use super::columns::{Origin, Relation, origins, twin};
+use super::columns::{Origin, has_same_shape, identified, origins};
 use super::feeds::FeedPairs;
-use super::legacy::is_same_text;
-use crate::identity::{Template, position};
+use super::previous::Old;
 use crate::stage::Stage;
+use crate::subject::Subject;
+use crate::template::{Template, position};
 
-/// The operator of the snapshot that a stage continues.
-#[derive(Default)]
+/// The stage of the earlier job that a stage continues.
 pub(super) struct Pair<'a> {
-    pub uid: &'a str,
-    /// Absent in the first snapshot format.
-    pub old: Option<&'a v1::OperatorDescription>,
-    /// Empty for a snapshot without definitions.
-    pub feeds: FeedPairs<'a>,
-    /// For a stateful operator: one per field of each input.
-    pub columns: Vec<Vec<Origin>>,
-    /// For a stateful operator: the stage with the old names of its columns.
-    pub template: Option<Template>,
-    /// Known from the lineage of a snapshot without definitions.
-    pub has_other_filters: bool,
-    /// Why the state cannot be taken, although the operator is the right one.
-    pub obstacle: Option<Refusal>,
+    pub old: &'a Old<'a>,
+    /// Only for a stateful operator.
+    pub state: Option<StatePair<'a>>,
 }
 
-impl<'a> Pair<'a> {
-    pub fn with(old: &'a v1::OperatorDescription) -> Self {
-        Self {
-            uid: &old.operator_uid,
-            old: Some(old),
-            ..Self::default()
-        }
-    }
-
-    pub fn set_columns(&mut self, stage: &Stage<'_>, columns: Vec<Vec<Origin>>) -> Result<()> {
-        let names =
-            |input: &Vec<Origin>| input.iter().map(|origin| origin.old_name.clone()).collect();
-        self.template = Some(Template::new(
-            stage,
-            &columns.iter().map(names).collect::<Vec<_>>(),
-        )?);
-        self.columns = columns;
-        Ok(())
-    }
+pub(super) struct StatePair<'a> {
+    pub feeds: FeedPairs<'a>,
+    /// One per field of each input.
+    pub columns: Vec<Vec<Origin>>,
+    /// These two have the old identities and positions of the stage's columns.
+    pub subject: Subject,
+    pub template: Template,
 }
 
 /// Compared in order, and the greater is the better.
@@ -62,131 +39,146 @@ pub(super) fn pairs<'a>(
     context: &Context<'a>,
     stages: &[Stage<'_>],
 ) -> Result<BTreeMap<usize, Pair<'a>>> {
-    let mut candidates: Vec<(Score, usize, Pair<'a>)> = Vec::new();
+    let mut candidates = Vec::new();
     for stage in stages {
-        let new = context.description(stage)?;
-        let Some(own) = &new.definition else { continue };
-        let olds = context.unmatched().filter(|old| old.kind == new.kind);
-        let olds = olds.filter_map(|old| Some((old, old.definition.as_ref()?)));
-        for (old, definition) in olds {
-            let shares_sink =
-                usize::from(definition.sinks.iter().any(|sink| own.sinks.contains(sink)));
-            let has_same_table = definition.table == own.table;
+        let (new, sinks) = (context.description(stage)?, context.flow.sinks(stage.index));
+        for old in (context.unmatched()).filter(|old| old.description.kind == new.kind) {
+            let shares_sink = !old.sinks.is_disjoint(&sinks);
             let candidate = match &stage.kind {
                 Kind::Source(_) => {
-                    let overlaps = old
-                        .origins
-                        .iter()
-                        .any(|origin| new.origins.contains(origin));
-                    let is_renamed =
-                        overlaps && old.origins == new.origins && definition.subject == own.subject;
-                    let score = [
-                        overlaps,
-                        shares_sink > 0,
-                        has_same_table,
-                        definition.subject == own.subject,
-                        false,
-                    ];
-                    (old.detail == new.detail && (has_same_table || is_renamed))
-                        .then(|| (score.map(usize::from), Pair::with(old)))
+                    source(context, stage, new, old, shares_sink).map(|score| (score, None))
                 }
-                Kind::Sink(_) => {
-                    let has_same_target =
-                        old.detail == new.detail && definition.targets == own.targets;
-                    (has_same_table || (has_same_target && !own.targets.is_empty())).then(|| {
-                        let feeds = FeedPairs::new(context, stage, &definition.feeds, false);
-                        let [continued, unchanged] = similarity(stage, &feeds);
-                        let has_same_uid = old.operator_uid == new.operator_uid;
-                        let score = [
-                            has_same_table.into(),
-                            has_same_target.into(),
-                            continued,
-                            unchanged,
-                            has_same_uid.into(),
-                        ];
-                        (score, Pair::with(old))
-                    })
-                }
-                _ => stateful(context, stage, old, definition)?.map(|pair| {
-                    let [continued, unchanged] = similarity(stage, &pair.feeds);
-                    (
-                        [
-                            shares_sink,
-                            continued,
-                            unchanged,
-                            kept_columns(&pair, definition),
-                            same_columns(&pair),
-                        ],
-                        pair,
-                    )
-                }),
+                Kind::Sink(_) => sink(context, stage, new, old).map(|score| (score, None)),
+                _ => stateful(context, stage, old)?
+                    .map(|state| (state_score(stage, &state, old, shares_sink), Some(state))),
             };
-            candidates.extend(candidate.map(|(score, pair)| (score, stage.index, pair)));
+            candidates.extend(candidate.map(|(score, state)| {
+                let rank = (score, old.uid() == new.operator_uid);
+                (rank, stage.index, Pair { old, state })
+            }));
         }
     }
-    candidates.sort_by_key(|(score, ..)| Reverse(*score));
+    candidates.sort_by_key(|(rank, ..)| Reverse(*rank));
     let (mut pairs, mut taken) = (BTreeMap::new(), BTreeSet::new());
     for (_, index, pair) in candidates {
-        if !pairs.contains_key(&index) && taken.insert(pair.uid) {
+        if !pairs.contains_key(&index) && taken.insert(pair.old.uid()) {
             pairs.insert(index, pair);
         }
     }
     Ok(pairs)
 }
 
-/// `None` unless each input continues an old one, and the subject is the same.
+/// A renamed source must have the same location and start position.
+fn source(
+    context: &Context<'_>,
+    stage: &Stage<'_>,
+    new: &v1::OperatorDescription,
+    old: &Old<'_>,
+    shares_sink: bool,
+) -> Option<Score> {
+    let (Kind::Source(was), Kind::Source(is)) = (&old.stage.kind, &stage.kind) else {
+        return None;
+    };
+    let [before, now] = [was, is].map(|source| {
+        let scan = (source.options.iter()).filter(|(key, _)| key.starts_with("scan."));
+        let location = context
+            .connectors
+            .location(&source.connector, &source.options);
+        (location.addresses, Vec::from_iter(scan))
+    });
+    let origins = &old.description.origins;
+    let overlaps = origins.iter().any(|origin| new.origins.contains(origin));
+    let is_renamed = overlaps && *origins == new.origins && before == now;
+    let has_same_table = was.table == is.table;
+    let score = [
+        overlaps,
+        shares_sink,
+        has_same_table,
+        before == now,
+        was.options == is.options,
+    ];
+    (old.description.detail == new.detail && (has_same_table || is_renamed))
+        .then(|| score.map(usize::from))
+}
+
+fn sink(
+    context: &Context<'_>,
+    stage: &Stage<'_>,
+    new: &v1::OperatorDescription,
+    old: &Old<'_>,
+) -> Option<Score> {
+    let (Kind::Sink(was), Kind::Sink(is)) = (&old.stage.kind, &stage.kind) else {
+        return None;
+    };
+    let (has_same_table, targets) = (was.table == is.table, context.targets(is));
+    let has_same_target = old.description.detail == new.detail && context.targets(was) == targets;
+    (has_same_table || (has_same_target && !targets.is_empty())).then(|| {
+        let feeds = FeedPairs::new(context, stage, old.stage.feeds(), false);
+        let [continued, unchanged] = similarity(stage, &feeds);
+        [
+            has_same_table.into(),
+            has_same_target.into(),
+            continued,
+            unchanged,
+            0,
+        ]
+    })
+}
+
+/// `None` unless each input continues an old one, and the subject has the same shape.
 fn stateful<'a>(
     context: &Context<'_>,
     stage: &Stage<'_>,
-    old: &'a v1::OperatorDescription,
-    definition: &'a v1::OperatorDefinition,
-) -> Result<Option<Pair<'a>>> {
-    if definition.inputs.len() != stage.inputs.len() {
+    old: &'a Old<'a>,
+) -> Result<Option<StatePair<'a>>> {
+    if old.stage.inputs.len() != stage.inputs.len() {
         return Ok(None);
     }
-    let feeds = FeedPairs::new(context, stage, &definition.feeds, true);
-    let mut columns = Vec::new();
-    for (number, (input, old)) in stage.inputs.iter().zip(&definition.inputs).enumerate() {
+    let feeds = FeedPairs::new(context, stage, old.stage.feeds(), true);
+    let (mut columns, mut inputs) = (Vec::new(), Vec::new());
+    for (number, (input, before)) in stage.inputs.iter().zip(&old.stage.inputs).enumerate() {
         let feeds = feeds.of_input(stage, number);
         if feeds.is_empty() {
             return Ok(None);
         }
-        let mut found = origins(number, input, old, &feeds);
+        let mut found = origins(input, before, &feeds);
         // Widening one side of an equality adds or removes a cast on the other, which is a column of its own.
-        let is_compared = |from: &usize| definition.subject.contains(&position(number, *from));
-        for key in join_keys(&stage.kind, number)
-            .iter()
-            .map(|key| *key as usize)
-        {
+        let old_keys = Vec::from_iter(join_keys(&old.stage.kind, number));
+        for key in join_keys(&stage.kind, number) {
             if let Some(origin) = found.get_mut(key)
-                && !origin.place.as_ref().is_some_and(is_compared)
-                && let Some(twin) = twin(
-                    number,
-                    key,
-                    (0..old.names.len()).filter(is_compared),
-                    &feeds,
-                )
+                && !origin.place().is_some_and(|from| old_keys.contains(&from))
+                && let Some(twin) =
+                    (old_keys.iter()).find(|from| has_same_shape(&feeds, key, **from))
             {
-                *origin = twin;
+                *origin = Origin::Same(*twin);
             }
         }
+        inputs.push(identified([stage, &old.stage], number, |at| {
+            found[at].place()
+        }));
         columns.push(found);
     }
-    let mut pair = Pair {
-        feeds,
-        ..Pair::with(old)
-    };
-    pair.set_columns(stage, columns)?;
-    let has_same_subject = pair
-        .template
-        .as_ref()
-        .is_some_and(|template| is_same_text(&template.subject, &definition.subject));
-    Ok(has_same_subject.then_some(pair))
+    let subject = Subject::new(stage, inputs)?;
+    if !subject.has_shape_of(&old.subject) {
+        return Ok(None);
+    }
+    let template = Template::new(stage, |input, at| match columns[input][at].place() {
+        Some(from) => position(input, from),
+        None => format!("{{{input}.new {at}}}"),
+    })?;
+    Ok(
+        (template.detail == old.template.detail).then_some(StatePair {
+            feeds,
+            columns,
+            subject,
+            template,
+        }),
+    )
 }
 
 /// The key columns of an input, for the joins whose keys can be migrated.
-fn join_keys(kind: &Kind, input: usize) -> &[u32] {
-    match kind {
+fn join_keys(kind: &Kind, input: usize) -> impl Iterator<Item = usize> {
+    let keys: &[u32] = match kind {
         Kind::Join(spec)
         | Kind::IntervalJoin(v1::IntervalJoin {
             join: Some(spec), ..
@@ -199,7 +191,8 @@ fn join_keys(kind: &Kind, input: usize) -> &[u32] {
         }
         Kind::MultiJoin(spec) => spec.inputs.get(input).map_or(&[][..], |input| &input.keys),
         _ => &[],
-    }
+    };
+    keys.iter().map(|key| *key as usize)
 }
 
 /// The number of feeds that continue, and of those whose filters are the same.
@@ -210,25 +203,20 @@ fn similarity(stage: &Stage<'_>, feeds: &FeedPairs<'_>) -> [usize; 2] {
         .collect();
     let unchanged = continued
         .iter()
-        .filter(|(feed, old)| feed.conditions() == old.filters);
+        .filter(|(feed, old)| feed.conditions == old.conditions);
     [continued.len(), unchanged.count()]
 }
 
-fn kept_columns(pair: &Pair<'_>, old: &v1::OperatorDefinition) -> usize {
-    let tables = pair.template.iter().flat_map(|template| &template.tables);
-    let wanted: BTreeSet<(&String, &String)> = tables
-        .flat_map(|table| table.columns.iter().map(|column| (&table.name, column)))
-        .collect();
-    let stored = old
-        .tables
-        .iter()
-        .flat_map(|table| table.columns.iter().map(|column| (&table.name, column)));
-    stored.filter(|column| wanted.contains(column)).count()
-}
-
-fn same_columns(pair: &Pair<'_>) -> usize {
-    let origins = pair.columns.iter().flatten();
-    origins
-        .filter(|origin| matches!(origin.relation, Relation::Same(_)))
-        .count()
+fn state_score(stage: &Stage<'_>, pair: &StatePair<'_>, old: &Old<'_>, shares_sink: bool) -> Score {
+    let [continued, unchanged] = similarity(stage, &pair.feeds);
+    let wanted = BTreeSet::from_iter(pair.template.names());
+    let kept = old.template.names().filter(|name| wanted.contains(name));
+    let same = (pair.columns.iter().flatten()).filter(|origin| matches!(origin, Origin::Same(_)));
+    [
+        shares_sink.into(),
+        continued,
+        unchanged,
+        kept.count(),
+        same.count(),
+    ]
 }

@@ -8,26 +8,20 @@ use weir_layout::tables::{all_fields, schema_of};
 use weir_proto::v1;
 
 use super::columns::Origin;
-use crate::identity::{Template, table_names};
+use super::previous::Old;
 use crate::stage::Input;
+use crate::template::{Template, table_names};
 
 /// `template` is the job's operator with the snapshot's names for its input columns.
 pub(super) fn renamed(
-    old: &v1::OperatorDescription,
+    old: &Old<'_>,
     template: &Template,
     new: &v1::OperatorDescription,
-    by_definition: bool,
 ) -> Result<v1::OperatorDescription> {
-    let stored = match old.definition.as_ref().filter(|_| by_definition) {
-        Some(definition) => definition.tables.clone(),
-        None => table_names(&old.tables)?,
-    };
     let wanted = table_names(&new.tables)?;
-    let mut renamed = old.clone();
-    if by_definition || old.detail == template.detail {
-        renamed.detail.clone_from(&new.detail);
-    }
-    for (table, stored) in renamed.tables.iter_mut().zip(&stored) {
+    let mut renamed = old.description.clone();
+    renamed.detail.clone_from(&new.detail);
+    for (table, stored) in renamed.tables.iter_mut().zip(&old.template.tables) {
         let mut tables = template.tables.iter().zip(&wanted);
         let Some((template, wanted)) = tables.find(|(template, _)| template.name == stored.name)
         else {
@@ -47,10 +41,8 @@ pub(super) fn renamed(
         });
         let mut fields: Vec<Field> = fields.collect();
         let names = template.columns.iter().zip(&wanted.columns);
-        // A join stores a key twice once it needs a cast. Without definitions, equal names do not mean equal values.
-        for (column, name) in
-            names.filter(|(column, _)| by_definition && !stored.columns.contains(column))
-        {
+        // A join stores a key twice once it needs a cast.
+        for (column, name) in names.filter(|(column, _)| !stored.columns.contains(column)) {
             for (field, stored) in fields.iter_mut().zip(&stored.columns) {
                 if unnumbered(stored) == unnumbered(column) {
                     field.metadata_mut().insert(copy_key(name), String::new());
@@ -76,7 +68,7 @@ pub(super) fn rename_packed(
     let keys = input.key_count();
     let rename = |(from, field): (usize, &Field)| {
         let mut fields = input.fields.iter().zip(origins).skip(keys);
-        match fields.find(|(_, origin)| origin.place == Some(keys + from)) {
+        match fields.find(|(_, origin)| origin.place() == Some(keys + from)) {
             Some((wanted, _)) => field.clone().with_name(wanted.name()),
             None => field.clone().with_name(format!("dropped {from}")),
         }

@@ -2,90 +2,90 @@
 
 use std::collections::BTreeSet;
 
-use weir_layout::compare::check_operator;
-use weir_layout::describe::find;
-use weir_layout::tables::PACKED_ROW;
+use weir_dataflow::Result;
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
-use weir_proto::v1::operator_definition::Feed as OldFeed;
 
-use super::columns::{Relation, origins};
-use super::doubts::OVERFLOW_REMAINS;
+use super::columns::{Origin, origins};
+use super::doubts::{self, OVERFLOW_REMAINS};
 use super::feeds::FeedPairs;
-use super::lineage::has_same_filters;
+use super::previous::Old;
 use super::replacement::changed_sink_key;
 use super::{Context, Findings, Objection, differences};
 use crate::change::Change;
-use crate::definition::{Cause, Doubt, Past};
-use crate::identity::table_names;
+use crate::definition::{Cause, Definition, Doubt, Past, implies};
+use crate::flow::Flow;
 use crate::meaning::keeps_no_rows;
-use crate::stage::{Input, Stage};
-use crate::text::{implies, is_left_lookup, is_lookup};
+use crate::stage::{Feed, Input, Stage};
 
 const STALE_ROWS: &str = "so rows that it has written would stay, even after their deletion";
+const UNMATCHED: &str = "without a PRIMARY KEY a deletion would not match the row that was written";
+pub(super) const UNWRITTEN: &str =
+    "it has no PRIMARY KEY, and would get deletions of rows that were never written to it";
 
 struct Check<'c> {
     sink: &'c v1::Sink,
     input: &'c Input,
+    /// The input of the old sink.
+    before: &'c Input,
     is_updating: bool,
+    /// It is a changelog without a key, whose readers find the row that a deletion removes by all of its columns.
+    needs_whole_rows: bool,
     findings: Findings,
 }
 
 pub(super) fn compare<'a>(
     context: &mut Context<'a>,
     stage: &mut Stage<'_>,
-    old: &'a v1::OperatorDescription,
-    new: &v1::OperatorDescription,
-) -> Findings {
-    let findings = Findings {
-        incompatible: check_operator(old, new).err(),
-        ..Findings::default()
+    old: &'a Old<'a>,
+) -> Result<Findings> {
+    let (Kind::Sink(was), [before], [input]) =
+        (&old.stage.kind, &old.stage.inputs[..], &stage.inputs[..])
+    else {
+        return Ok(Findings::default());
     };
-    let materializer = obsolete_materializer(context, stage, old);
-    context
-        .matching
-        .obsolete
-        .extend(materializer.map(|old| old.operator_uid.clone()));
-    let old_feeds = old
-        .definition
-        .as_ref()
-        .map(|was| past_materializer(&was.feeds, materializer))
-        .unwrap_or_default();
-    let feeds = FeedPairs::new(context, stage, &old_feeds, false);
-    differences::mark_feeds(stage, &feeds, new, |index| context.step_name(index));
+    let materializer = obsolete_materializer(context, stage, was, before);
+    let obsolete = materializer.map(|old| old.uid().to_owned());
+    context.matching.obsolete.extend(obsolete);
+    let spliced = materializer.map(|old| past_materializer(before, &old.stage));
+    let old_feeds = spliced.as_ref().unwrap_or(&before.feeds).iter();
+    let feeds = FeedPairs::new(context, stage, old_feeds.map(|feed| (0, feed)), false);
+    let origins = [origins(input, before, &feeds.of_input(stage, 0))];
+    doubts::mark(context, stage, &feeds, &origins)?;
     let stage = &*stage;
-    let (Kind::Sink(sink), [input]) = (&stage.kind, stage.inputs.as_slice()) else {
-        return findings;
+    let (Kind::Sink(sink), [input]) = (&stage.kind, &stage.inputs[..]) else {
+        return Ok(Findings::default());
     };
     let mut check = Check {
         sink,
         input,
-        is_updating: input.feeds.iter().any(|feed| feed.is_updating),
-        findings,
+        before,
+        is_updating: input.is_updating(),
+        needs_whole_rows: input.is_updating() && sink.primary_key.is_empty(),
+        findings: Findings::default(),
     };
-    match (&old.definition, &new.definition) {
-        _ if keeps_no_rows(sink) => {}
-        (Some(was), Some(is)) if context.has_definitions() && was.targets != is.targets => {
-            let mut feeds = input.feeds.iter();
-            if feeds.any(|feed| context.continuing.contains(&feed.from)) {
-                check.limit("is at another location, which receives only new changes");
-            }
+    if keeps_no_rows(sink) {
+        return Ok(check.findings);
+    }
+    if context.targets(was) != context.targets(sink) {
+        if (input.feeds.iter()).any(|feed| context.continuing.contains(&feed.from)) {
+            check.limit("is at another location, which receives only new changes");
         }
-        (Some(was), _) if context.has_definitions() => {
-            check.parameters(old, new);
-            check.feeds(context, stage, &feeds);
-            check.columns(stage, was, &feeds);
-        }
-        _ if old.operator_uid != new.operator_uid && materializer.is_none() => {
-            check.by_lineage(old, new)
-        }
-        _ => {
-            if let Some(materializer) = materializer {
-                check.without_materializer(has_same_filters(context.flow, stage, materializer));
-            }
+        return Ok(check.findings);
+    }
+    if materializer.is_some_and(|old| keeps_first_rows(&old.stage)) {
+        check.limit("keeps the first row of each key until that key gets another one");
+    }
+    check.parameters(context, stage, old);
+    check.feeds(context, stage, &feeds);
+    if feeds.old.iter().any(Option::is_some) {
+        check.whole_rows();
+        check.key(was, &origins[0]);
+        for (at, origin) in origins[0].iter().enumerate() {
+            check.column(at, *origin);
         }
     }
-    check.findings
+    Ok(check.findings)
 }
 
 impl Check<'_> {
@@ -96,8 +96,12 @@ impl Check<'_> {
     }
 
     /// An append-only sink without a key is not expected to revise its rows.
+    fn is_revised(&self) -> bool {
+        self.is_updating || !self.sink.primary_key.is_empty()
+    }
+
     fn limit_if_revised(&mut self, clause: &str) {
-        if self.is_updating || !self.sink.primary_key.is_empty() {
+        if self.is_revised() {
             self.limit(clause);
         }
     }
@@ -111,7 +115,7 @@ impl Check<'_> {
         });
     }
 
-    /// `decides_rows`: it concerns a filter or the key, so a deletion may miss its row.
+    /// `decides_rows`: it concerns a filter or what finds a row, so a deletion may miss that.
     fn doubt(&mut self, doubt: &Doubt, decides_rows: bool) {
         self.limit_if_revised(&format!(
             "keeps its rows until they change, although {}",
@@ -131,8 +135,8 @@ impl Check<'_> {
         }
     }
 
-    fn parameters(&mut self, old: &v1::OperatorDescription, new: &v1::OperatorDescription) {
-        for difference in differences::of_operator(old, new) {
+    fn parameters(&mut self, context: &Context<'_>, stage: &Stage<'_>, old: &Old<'_>) {
+        for difference in differences::of_stages(context, &old.stage, stage) {
             if difference.identifies_data() {
                 let reason = &difference.reason;
                 self.limit(&format!(
@@ -144,76 +148,27 @@ impl Check<'_> {
         }
     }
 
-    /// Without a key, readers find the row that a deletion removes by all of its columns.
-    fn whole_rows(&mut self, before: &v1::operator_definition::Input) {
-        let names = BTreeSet::from_iter(self.input.fields.iter().map(|field| field.name()));
-        if self.is_updating
-            && self.sink.primary_key.is_empty()
-            && names != BTreeSet::from_iter(&before.names)
-        {
-            let reason = format!(
-                "{}, and without a PRIMARY KEY a deletion would not match the row that was written",
-                Change::Columns
-            );
+    fn whole_rows(&mut self) {
+        let [was, is] = [self.before, self.input]
+            .map(|input| BTreeSet::from_iter(input.fields.iter().map(|field| field.name())));
+        if self.needs_whole_rows && was != is {
+            let reason = format!("{}, and {UNMATCHED}", Change::Columns);
             self.object(reason, Some(Change::Columns));
             self.limit("keeps its earlier rows with the previous columns");
         }
     }
 
-    /// For a snapshot without definitions, in which the filters belong to the materializer.
-    fn without_materializer(&mut self, has_same_filters: Option<bool>) {
-        let is_filtered = self
-            .input
-            .feeds
-            .iter()
-            .any(|feed| feed.is_updating && !feed.conditions().is_empty());
-        match has_same_filters {
-            Some(false) if is_filtered => {
-                self.object(format!("a filter on its updating input is new or has changed, {STALE_ROWS}"), None);
-                self.limit("keeps the rows that the new filter rejects");
-            }
-            Some(false) => self.limit("gets the edit only in rows that change"),
-            None if is_filtered => self.limit("keeps the rows that its filter rejects if that was edited, which a snapshot of Weir 0.1.0 does not show"),
-            Some(true) | None => {}
-        }
-    }
-
     fn feeds(&mut self, context: &Context<'_>, stage: &Stage<'_>, feeds: &FeedPairs<'_>) {
         for (_, feed, old) in feeds.of(stage) {
-            let Some(old) = old else {
-                if context.continuing.contains(&feed.from) {
+            match old {
+                Some(old) => self.feed(context, old, feed),
+                None if context.continuing.contains(&feed.from) => {
+                    if self.needs_whole_rows && context.retracts_earlier_rows(feed) {
+                        self.object(UNWRITTEN.to_owned(), None);
+                    }
                     self.limit("receives only new changes from its new input");
                 }
-                continue;
-            };
-            for doubt in feed.doubts.iter().filter(|_| !feed.has_refined_filter()) {
-                self.doubt(doubt, feed.is_updating);
-            }
-            let conditions = feed.conditions();
-            if conditions == old.filters && feed.steps == old.steps && !feed.has_refined_filter() {
-                continue;
-            }
-            let is_implied = |new: &String| old.filters.iter().any(|old| implies(old, new));
-            let is_narrower = !conditions.iter().all(is_implied)
-                || feed.has_refined_filter()
-                || feed
-                    .steps
-                    .iter()
-                    .any(|step| !old.steps.contains(step) && !is_left_lookup(step))
-                || old
-                    .steps
-                    .iter()
-                    .any(|step| !feed.steps.contains(step) && !is_lookup(step));
-            if feed.is_updating && is_narrower {
-                self.object(
-                    format!(
-                        "a filter or join on its updating input is new or has changed, {STALE_ROWS}"
-                    ),
-                    None,
-                );
-                self.limit("keeps the rows that the new filter rejects");
-            } else {
-                self.limit_if_revised("applies the edited filter or join only to new changes");
+                None => {}
             }
         }
         if !feeds.removed.is_empty() {
@@ -236,184 +191,175 @@ impl Check<'_> {
         }
     }
 
-    fn columns(&mut self, stage: &Stage<'_>, old: &v1::OperatorDefinition, feeds: &FeedPairs<'_>) {
-        let (feeds, Some(before)) = (feeds.of_input(stage, 0), old.inputs.first()) else {
-            return;
-        };
-        if feeds.is_empty() {
+    fn feed(&mut self, context: &Context<'_>, old: &Feed, feed: &Feed) {
+        let is_refined = feed.has_refined_filter();
+        for doubt in feed.doubts.iter().filter(|_| !is_refined) {
+            self.doubt(doubt, feed.is_updating);
+        }
+        if feed.conditions == old.conditions && feed.has_steps_of(old) && !is_refined {
             return;
         }
-        self.whole_rows(before);
-        let (input, origins) = (self.input, origins(0, self.input, before, &feeds));
+        let is_implied = |new: &Definition| old.filters.iter().any(|old| implies(old, new));
+        // A LEFT lookup drops no row, and neither does the removal of any lookup.
+        let is_narrower = is_refined
+            || !feed.filters.iter().all(is_implied)
+            || other_steps(context.flow, feed, old).any(|kind| kind != Some(v1::JoinKind::Left))
+            || other_steps(&context.previous.flow, old, feed).any(|kind| kind.is_none());
+        if feed.is_updating && is_narrower {
+            let reason = "a filter or join on its updating input is new or has changed";
+            self.object(format!("{reason}, {STALE_ROWS}"), None);
+            self.limit("keeps the rows that the new filter rejects");
+            return;
+        }
+        if feed.is_updating && self.needs_whole_rows {
+            self.object(
+                format!("a filter or join passes more rows, but {UNWRITTEN}"),
+                None,
+            );
+        }
+        self.limit_if_revised("applies the edited filter or join only to new changes");
+    }
+
+    /// A column of the key may get another name, but not that of another old column.
+    fn key(&mut self, was: &v1::Sink, origins: &[Origin]) {
         let key = self.sink.primary_key.iter().map(|column| {
-            let origin = origins
-                .get(*column as usize)
-                .filter(|origin| matches!(origin.relation, Relation::Same(_)));
-            Some(origin?.place? as u32)
+            let at = *column as usize;
+            let Origin::Same(from) = *origins.get(at)? else {
+                return None;
+            };
+            let mut fields = self.before.fields.iter();
+            let namesake = fields.position(|old| old.name() == self.input.fields[at].name());
+            let is_kept = namesake.is_none_or(|namesake| namesake == from);
+            (is_kept && !self.input.columns[at].is_refined).then_some(from as u32)
         });
-        if key.collect::<Option<BTreeSet<u32>>>() != Some(old.primary_key.iter().copied().collect())
+        if key.collect::<Option<BTreeSet<u32>>>() != Some(was.primary_key.iter().copied().collect())
         {
-            if self.is_updating && !old.primary_key.is_empty() {
+            if self.is_updating && !was.primary_key.is_empty() {
                 self.object(format!("its PRIMARY KEY has other columns or values, {STALE_ROWS}; write to a new table"), None);
             }
             self.limit_if_revised("keeps the rows with the previous key");
         }
-        for ((at, column), origin) in (0..).zip(&input.columns).zip(&origins) {
-            if let (Some(doubt), Relation::Same(_), false) =
-                (&column.doubt, &origin.relation, column.is_refined)
-            {
-                self.doubt(
-                    doubt,
-                    self.is_updating && self.sink.primary_key.contains(&at),
-                );
-            }
-        }
-        for ((column, field), computed) in input
-            .columns
-            .iter()
-            .zip(&input.fields)
-            .zip(input.schema.fields())
-        {
-            if column.past == Past::Null && !(field.is_nullable() && computed.is_nullable()) {
-                self.object(
-                    format!(
-                        "the value of column '{}' cannot be NULL, but the stored rows do not have it",
-                        field.name()
-                    ),
-                    None,
-                );
-            }
-        }
-        for ((origin, field), column) in origins.iter().zip(&input.fields).zip(&input.columns) {
-            let name = field.name();
-            // The written rows have the values under their previous name.
-            let has_moved = origin.place.is_some_and(|from| before.names[from] != *name);
-            match &origin.relation {
-                Relation::Same(_) if !has_moved && !column.is_refined => continue,
-                Relation::Changed(was)
-                    if self.is_updating && column.past.is_missing() && was != "NULL" =>
-                {
-                    let change = Change::Expression {
-                        column: format!("'{name}'"),
-                        was: was.clone(),
-                        is: column.text().to_owned(),
-                    };
-                    self.object(
-                        format!(
-                            "{change}, which the state does not have, so its values would be lost"
-                        ),
-                        Some(change),
-                    );
-                }
-                Relation::Changed(was) if self.is_updating && self.sink.primary_key.is_empty() => {
-                    let change = Change::Expression {
-                        column: format!("'{name}'"),
-                        was: was.clone(),
-                        is: column.text().to_owned(),
-                    };
-                    let reason = format!(
-                        "{change}, and without a PRIMARY KEY a deletion would not match the row that was written"
-                    );
-                    self.object(reason, Some(change));
-                }
-                _ => {}
-            }
-            self.limit_if_revised(&format!(
-                "gets the new values of '{name}' only in rows that change"
-            ));
-        }
     }
 
-    /// A snapshot without definitions shows only that something has changed.
-    fn by_lineage(&mut self, old: &v1::OperatorDescription, new: &v1::OperatorDescription) {
-        let is_known = !old.unfiltered_lineage.is_empty() && !new.unfiltered_lineage.is_empty();
-        let is_filtered = self
-            .input
-            .feeds
-            .iter()
-            .any(|feed| feed.is_updating && !feed.conditions().is_empty());
-        if is_known && is_filtered && old.unfiltered_lineage != new.unfiltered_lineage {
-            self.object(
-                format!("a filter on its updating input is new or has changed, {STALE_ROWS}"),
-                None,
-            );
+    fn column(&mut self, at: usize, origin: Origin) {
+        let (input, before) = (self.input, self.before);
+        let (column, field) = (&input.columns[at], &input.fields[at]);
+        let name = field.name();
+        let is_nullable = field.is_nullable() && input.schema.field(at).is_nullable();
+        if column.past == Past::Null && !is_nullable {
+            let reason = "cannot be NULL, but the stored rows do not have it";
+            self.object(format!("the value of column '{name}' {reason}"), None);
         }
-        self.limit_if_revised("gets the edit only in rows that change");
+        // The written rows have the values under their previous name.
+        let namesake = before.fields.iter().position(|old| old.name() == name);
+        let is_same = matches!(origin, Origin::Same(_)) && !column.is_refined;
+        if is_same && let Some(doubt) = &column.doubt {
+            let is_key = self.is_updating && self.sink.primary_key.contains(&(at as u32));
+            self.doubt(doubt, is_key || self.needs_whole_rows);
+        }
+        if is_same && origin.place() == namesake {
+            return;
+        }
+        if let Some(was) = namesake.map(|from| before.columns[from].text()) {
+            let change = if origin == Origin::Same(at) && column.is_refined {
+                let reason =
+                    format!("column '{name}' has other values, because a type has changed");
+                Change::Values(Doubt::new(Cause::Values, reason))
+            } else {
+                Change::Expression {
+                    column: format!("'{name}'"),
+                    was: was.to_owned(),
+                    is: column.text().to_owned(),
+                }
+            };
+            let is_changed = matches!(origin, Origin::Changed(_));
+            if is_changed && self.is_updating && column.past.is_missing() && was != "NULL" {
+                let loss = "which the state does not have, so its values would be lost";
+                self.object(format!("{change}, {loss}"), Some(change));
+            } else if self.needs_whole_rows {
+                self.object(format!("{change}, and {UNMATCHED}"), Some(change));
+            }
+        }
+        let table = &self.sink.table;
+        let clause =
+            format!("table '{table}' gets the new values of '{name}' only in rows that change");
+        if self.needs_whole_rows {
+            self.findings.limitations.push(clause);
+        } else if self.is_revised() {
+            self.findings.gaps.push(clause);
+        }
     }
 }
 
-/// The old feeds as they would be without a materializer in front of the sink.
-fn past_materializer(
-    feeds: &[OldFeed],
-    materializer: Option<&v1::OperatorDescription>,
-) -> Vec<OldFeed> {
-    let (Some(before), [own]) = (materializer.and_then(|old| old.definition.as_ref()), feeds)
-    else {
-        return feeds.to_vec();
-    };
-    let spliced = |feed: &OldFeed| OldFeed {
-        columns: own.columns.clone(),
-        ..feed.clone()
-    };
-    before.feeds.iter().map(spliced).collect()
+/// For each step of `feed` that `other` lacks, its kind if it is a lookup.
+fn other_steps(
+    flow: &Flow<'_>,
+    feed: &Feed,
+    other: &Feed,
+) -> impl Iterator<Item = Option<v1::JoinKind>> + use<> {
+    let mut known = Vec::from_iter(other.steps.iter().map(Definition::shape));
+    let mut kinds = Vec::new();
+    for (step, index) in feed.steps.iter().zip(&feed.step_operators) {
+        let twin = known.iter().position(|shape| *shape == step.shape());
+        match (twin, &flow.operator(*index).kind) {
+            (Some(at), _) => _ = known.remove(at),
+            (None, Some(Kind::LookupJoin(spec))) => kinds.push(Some(spec.kind())),
+            (None, _) => kinds.push(None),
+        }
+    }
+    kinds.into_iter()
 }
 
-/// The operator that kept the rows of each key of a sink, if the job has none. The planner leaves it out only if each key has
-/// one row, and the sink has that already.
+/// The feeds of a sink's input as they would be without the materializer in front of it.
+fn past_materializer(sink: &Input, materializer: &Stage<'_>) -> Vec<Feed> {
+    let spliced = |(number, feed): (usize, &Feed)| {
+        let stored = &materializer.inputs[number].columns;
+        let column = |own: &Definition| {
+            let at = stored.iter().position(|kept| kept.op() == own.op());
+            at.map(|at| feed.columns[at].clone()).unwrap_or_default()
+        };
+        let own = sink.feeds.iter().flat_map(|feed| &feed.columns);
+        Feed {
+            columns: own.map(column).collect(),
+            ..feed.clone()
+        }
+    };
+    materializer.feeds().map(spliced).collect()
+}
+
+/// The operator that kept the rows of each key of a sink, if the job has none. The sink has the row that it would emit.
 fn obsolete_materializer<'a>(
     context: &Context<'a>,
     stage: &Stage<'_>,
-    old_sink: &v1::OperatorDescription,
-) -> Option<&'a v1::OperatorDescription> {
-    let (Kind::Sink(sink), [input]) = (&stage.kind, stage.inputs.as_slice()) else {
+    was: &v1::Sink,
+    before: &Input,
+) -> Option<&'a Old<'a>> {
+    let is_regrouped = |(_, feed): (usize, &Feed)| {
+        let kind = &context.flow.operator(feed.from).kind;
+        matches!(kind, Some(Kind::GroupAggregate(_)))
+            && !context.predecessors.contains_key(&feed.from)
+    };
+    let [feed] = &before.feeds[..] else {
         return None;
     };
-    let is_grouped = |from: usize| {
-        matches!(
-            &context.flow.operator(from).kind,
-            Some(Kind::GroupAggregate(_))
-        ) && !context.predecessors.contains_key(&from)
-    };
-    if sink.primary_key.is_empty() || input.feeds.iter().any(|feed| is_grouped(feed.from)) {
+    if was.primary_key.is_empty()
+        || feed.selectors().next().is_some()
+        || stage.feeds().any(is_regrouped)
+    {
         return None;
     }
-    let key = sink
-        .primary_key
-        .iter()
-        .filter_map(|column| input.fields.get(*column as usize));
-    let key: Vec<&String> = key.map(|field| field.name()).collect();
-    let is_materializer = |old: &&v1::OperatorDescription| {
-        let tables = table_names(&old.tables).unwrap_or_default();
-        let Some(groups) = tables.first().filter(|groups| {
-            groups
-                .columns
-                .iter()
-                .take(key.len())
-                .eq(key.iter().copied())
-        }) else {
-            return false;
-        };
-        let mut accumulators = groups.columns[key.len()..]
-            .iter()
-            .chain(tables[1..].iter().map(|table| &table.name));
-        let keeps_rows = accumulators.clone().any(|name| name.contains(PACKED_ROW));
-        let keeps_keys =
-            key.len() == input.fields.len() && accumulators.all(|name| name == "COUNT(*)");
-        let feeds = old_sink
-            .definition
-            .iter()
-            .flat_map(|definition| &definition.feeds);
-        (keeps_rows || keeps_keys) && feeds.clone().all(|feed| feed.from_uid == old.operator_uid)
+    let mut olds = (context.unmatched()).filter(|old| !context.paired.contains(old.uid()));
+    let old = olds.find(|old| old.stage.index == feed.from)?;
+    let Kind::GroupAggregate(spec) = &old.stage.kind else {
+        return None;
     };
-    let is_left = |old: &&v1::OperatorDescription| {
-        // An operator of a later level may still take it.
-        let is_wanted =
-            old.definition.is_none() && find(context.wanted, &old.operator_uid).is_some();
-        old.kind == "group-aggregate"
-            && !is_wanted
-            && !context.matching.obsolete.contains(&old.operator_uid)
-    };
-    // Those of other sinks can have the same key.
-    let candidates = context.unmatched().filter(is_left).filter(is_materializer);
-    candidates.min_by_key(|old| has_same_filters(context.flow, stage, old) != Some(true))
+    // A sink whose key is its whole row needs only a count.
+    let keeps_keys = spec.aggregates.is_empty()
+        && [spec.key_columns.len(), was.primary_key.len()] == [before.fields.len(); 2];
+    (old.stage.is_materializer() || keeps_keys).then_some(old)
+}
+
+/// ON CONFLICT DO NOTHING
+fn keeps_first_rows(materializer: &Stage<'_>) -> bool {
+    matches!(&materializer.kind, Kind::GroupAggregate(spec) if spec.aggregates.iter().any(|call| call.function == "FIRST_VALUE"))
 }

@@ -1,74 +1,50 @@
 //! The rules for a source that continues one of the snapshot.
 
-use std::collections::BTreeMap;
-
-use weir_layout::compare::check_operator;
-use weir_layout::types::{changes_values, sql_type};
+use weir_common::impact::Rule;
+use weir_dataflow::Result;
 use weir_proto::v1;
-use weir_proto::v1::parameters::Rule;
+use weir_proto::v1::operator::Kind;
 
+use super::previous::Old;
 use super::{Context, Findings, differences};
-use crate::identity::decoding::Comparison;
-use crate::meaning::read_columns;
+use crate::decoding;
+use crate::definition::Cause;
 use crate::stage::Stage;
 
 pub(super) fn compare(
     context: &Context<'_>,
     stage: &mut Stage<'_>,
-    old: &v1::OperatorDescription,
+    old: &Old<'_>,
     new: &v1::OperatorDescription,
-) -> Findings {
-    let mut findings = Findings {
-        incompatible: check_operator(old, new).err(),
-        ..Findings::default()
-    };
-    columns(stage, old, new);
-    origins(old, new, &mut findings);
-    for difference in differences::of_operator(old, new) {
-        if difference.identifies_data() {
+) -> Result<Findings> {
+    let mut findings = Findings::default();
+    if let (Kind::Source(was), Kind::Source(is)) = (&old.stage.kind, &stage.kind) {
+        let decoding =
+            decoding::compare((was, context.previous.is_earlier), is, context.connectors)?;
+        stage.doubts.extend(decoding.records);
+        let read = stage.inputs.iter_mut().flat_map(|input| &mut input.columns);
+        for (column, decoded) in read.zip(decoding.columns) {
+            (column.is_refined, column.doubt) = (decoded.is_refined, decoded.doubt);
+        }
+    }
+    origins(old.description, new, &mut findings);
+    for difference in differences::of_stages(context, &old.stage, stage) {
+        let (doubt, is_watermark) = (difference.doubt(), difference.has_rule(Rule::Watermark));
+        let is_seen = if difference.identifies_data() {
             let reason = &difference.reason;
             findings.limitations.push(format!(
                 "the read positions may refer to other data, because {reason}"
             ));
-        }
-        let is_seen = match difference.rule {
-            Rule::Address => false,
-            Rule::Watermark => context.flow.reaches_clock(stage.index),
-            _ => true,
+            doubt.cause == Cause::Location
+        } else {
+            !is_watermark || context.flow.reaches_clock(stage.index)
         };
-        if is_seen {
-            stage.doubts.push(difference.doubt());
-        }
-        if difference.rule == Rule::Watermark {
-            findings.late_rows.insert(difference.reason);
-        }
+        stage.doubts.extend(is_seen.then_some(doubt));
+        findings
+            .late_rows
+            .extend(is_watermark.then_some(difference.reason));
     }
-    findings
-}
-
-/// The columns of a source keep their definitions if its table is renamed.
-fn columns(stage: &mut Stage<'_>, old: &v1::OperatorDescription, new: &v1::OperatorDescription) {
-    let (Some(definition), Some(read)) = (&old.definition, stage.inputs.first_mut()) else {
-        return;
-    };
-    read.columns = read_columns(&definition.table, &read.schema);
-    let before = definition
-        .inputs
-        .iter()
-        .flat_map(|input| input.names.iter().zip(&input.types));
-    let before: BTreeMap<&String, &String> = before.collect();
-    let decoding = Comparison::new(&definition.table, &old.definitions, &new.definitions);
-    stage.doubts.extend(decoding.records());
-    for (column, field) in read.columns.iter_mut().zip(&read.fields) {
-        let was = before.get(field.name());
-        column.doubt = was.and_then(|was| {
-            decoding.column(
-                field.name(),
-                field.data_type().is_integer() && **was != sql_type(field),
-            )
-        });
-        column.is_refined = was.is_some_and(|was| changes_values(was, &sql_type(field)));
-    }
+    Ok(findings)
 }
 
 /// A source whose origins are all new needs a permission instead.

@@ -2,27 +2,28 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use weir_common::impact::Rule;
 use weir_dataflow::Result;
 use weir_dataflow::schema::decode_schema;
-use weir_layout::compare::check_operator;
+use weir_layout::compare::{changes, check_operator};
 use weir_layout::tables::{Stored, has_undescribed_entries, running_calls, stored_calls};
-use weir_layout::types::{casts, widens};
-use weir_layout::wording::{is_generated, plain, spelled_out};
 use weir_proto::v1::operator::Kind;
 use weir_proto::v1::{self, JoinKind};
 
-use super::columns::Relation;
-use super::doubts::OVERFLOW_REMAINS;
+use super::columns::{Origin, identified};
+use super::doubts::{self, OVERFLOW_REMAINS};
 use super::late_rows::waits_for_time;
-use super::pairing::Pair;
+use super::pairing::StatePair;
+use super::previous::Old;
 use super::rename::{rename_packed, renamed};
 use super::{Context, Findings, Objection, arguments, differences};
-use crate::change::Change;
-use crate::change::WAY_TO_DROP;
+use crate::change::{Change, WAY_TO_DROP};
 use crate::definition::{Cause, Doubt, Past};
-use crate::identity::{Template, label, position, table_names};
 use crate::meaning::aggregate;
 use crate::stage::Stage;
+use crate::subject::Subject;
+use crate::template::{TableNames, Template, position, table_names};
+use crate::wording::{is_generated, label, spelled_out};
 
 /// What an operator does with the retraction of a row from before the edit.
 #[derive(PartialEq, Eq)]
@@ -38,6 +39,7 @@ enum Retraction {
 /// The findings for one stage, and the reasons against keeping its state.
 struct Check<'c, 's> {
     stage: &'c mut Stage<'s>,
+    old: &'c Old<'c>,
     findings: Findings,
     refusals: Vec<String>,
 }
@@ -45,51 +47,51 @@ struct Check<'c, 's> {
 pub(super) fn compare(
     context: &Context<'_>,
     stage: &mut Stage<'_>,
-    pair: &Pair<'_>,
+    old: &Old<'_>,
+    pair: &StatePair<'_>,
     new: &v1::OperatorDescription,
 ) -> Result<Findings> {
-    let (Some(old), Some(template)) = (pair.old, &pair.template) else {
-        return Ok(Findings::default());
-    };
-    let mut old = renamed(old, template, new, context.has_definitions())?;
+    let mut stored = renamed(old, &pair.template, new)?;
     if let (true, [input], [origins]) = (
         stage.is_materializer(),
         stage.inputs.as_slice(),
         pair.columns.as_slice(),
     ) {
-        rename_packed(&mut old, input, origins)?;
+        rename_packed(&mut stored, input, origins)?;
     }
-    differences::mark_feeds(stage, &pair.feeds, new, |index| context.step_name(index));
+    doubts::mark(context, stage, &pair.feeds, &pair.columns)?;
     let mut check = Check {
         stage,
+        old,
         findings: Findings::default(),
         refusals: Vec::new(),
     };
     check.columns(pair)?;
-    if let Some((description, edits)) = arguments::renamed(&old, new) {
-        old = description;
-        check.edited_arguments(edits);
+    if let Some((description, edits)) = arguments::renamed(&stored, new) {
+        stored = description;
+        check.edited_arguments(&edits);
     }
     check.feeds(context, pair);
-    check.doubted_rows(pair);
-    check.parameters(context, &old, new);
-    check.accumulators(&old, new)?;
-    check.added_accumulators(pair, &old, new)?;
-    if !context.has_definitions() {
-        check.precisions(&old, new)?;
-    }
-    let is_opaque =
-        matches!(&check.stage.kind, Kind::WindowAggregate(spec) if has_undescribed_entries(spec));
+    check.doubted_rows(context, pair);
+    check.parameters(context);
+    check.accumulators(&stored, new)?;
+    check.added_accumulators(&stored, new)?;
     let Check {
+        stage,
         mut findings,
         mut refusals,
         ..
     } = check;
-    match check_operator(&old, new) {
-        Err(refusal) => findings.incompatible = Some(refusal),
-        Ok(migration) => findings.migrates = !migration.is_identity(),
+    let was = |text: &str| spelled_out(text, &old.stage);
+    let is = |text: &str| spelled_out(text, stage);
+    match check_operator(&stored, new) {
+        Err(refusal) => findings.incompatible = Some(is(&refusal)),
+        Ok(migration) if migration.is_identity() => {}
+        Ok(_) => findings.migration = Some(changes(&stored, new, [&was, &is])),
     }
-    if is_opaque && findings.migrates {
+    let is_opaque =
+        matches!(&stage.kind, Kind::WindowAggregate(spec) if has_undescribed_entries(spec));
+    if is_opaque && findings.migration.is_some() {
         refusals
             .push("the distinct or collected values of a session cannot be migrated".to_owned());
     }
@@ -105,7 +107,7 @@ pub(super) fn compare(
             refusals.join("; ")
         ));
     }
-    findings.renamed = Some(old);
+    findings.renamed = Some(stored);
     Ok(findings)
 }
 
@@ -135,7 +137,7 @@ impl Check<'_, '_> {
         }
     }
 
-    fn doubted_rows(&mut self, pair: &Pair<'_>) {
+    fn doubted_rows(&mut self, context: &Context<'_>, pair: &StatePair<'_>) {
         let continued = pair.feeds.of(self.stage).filter(|(.., old)| old.is_some());
         let mut doubts: Vec<(Doubt, bool)> = continued
             .flat_map(|(_, feed, _)| {
@@ -144,28 +146,19 @@ impl Check<'_, '_> {
                     .map(|doubt| (doubt.clone(), feed.is_updating))
             })
             .collect();
-        let is_updating = self.stage.feeds().any(|(_, feed)| feed.is_updating);
-        doubts.extend(
-            self.stage
-                .doubts
-                .drain(..)
-                .map(|doubt| (doubt, is_updating)),
-        );
+        let parts = self.old.subject.parts.iter().zip(&pair.subject.parts);
+        let own = parts.filter_map(|((_, was), (_, is))| doubts::between(context, was, is));
+        doubts.extend(own.map(|doubt| (doubt, self.stage.has_updating_input())));
         for (doubt, is_updating) in doubts {
             self.doubt(doubt, is_updating);
         }
     }
 
-    fn parameters(
-        &mut self,
-        context: &Context<'_>,
-        old: &v1::OperatorDescription,
-        new: &v1::OperatorDescription,
-    ) {
-        let retracts = context.flow.is_updating(self.stage.index)
-            || self.stage.feeds().any(|(_, feed)| feed.is_updating);
-        for difference in differences::of_operator(old, new) {
-            if difference.rule == v1::parameters::Rule::Watermark {
+    fn parameters(&mut self, context: &Context<'_>) {
+        let retracts =
+            context.flow.is_updating(self.stage.index) || self.stage.has_updating_input();
+        for difference in differences::of_stages(context, &self.old.stage, self.stage) {
+            if difference.has_rule(Rule::Watermark) {
                 self.findings.late_rows.insert(difference.reason);
             } else {
                 self.doubt(difference.doubt(), retracts);
@@ -183,30 +176,23 @@ impl Check<'_, '_> {
         }
     }
 
-    fn feeds(&mut self, context: &Context<'_>, pair: &Pair<'_>) {
+    fn feeds(&mut self, context: &Context<'_>, pair: &StatePair<'_>) {
         let (stage, name) = (&*self.stage, &self.stage.operator.name);
-        let is_updating = |number: usize| {
-            stage
-                .inputs
-                .get(number)
-                .is_some_and(|input| input.feeds.iter().any(|feed| feed.is_updating))
-        };
-        let mut refiltered: Vec<bool> = pair
-            .feeds
-            .removed
-            .iter()
-            .map(|old| is_updating(old.input as usize))
-            .collect();
-        refiltered.extend(pair.has_other_filters.then_some(false));
-        let mut limitations = Vec::new();
+        let removed = pair.feeds.removed.iter();
+        let mut refiltered =
+            Vec::from_iter(removed.map(|(input, _)| stage.inputs[*input].is_updating()));
+        let (mut limitations, mut has_new_filter) = (Vec::new(), !refiltered.is_empty());
         for (_, feed, old) in pair.feeds.of(stage) {
             let has_past = context.continuing.contains(&feed.from);
             match old {
-                Some(old) if old.filters == feed.conditions() && !feed.has_refined_filter() => {}
-                Some(old) if old.filters == feed.conditions() && !feed.is_updating => {
-                    limitations.push(format!("the filter before '{name}' sees the new precision only in new rows"));
+                Some(old) if old.conditions == feed.conditions && !feed.has_refined_filter() => {}
+                Some(old) if old.conditions == feed.conditions && !feed.is_updating => {
+                    limitations.push(format!("the filter or join before '{name}' sees the new precision only in new rows"));
                 }
-                Some(_) => refiltered.push(feed.is_updating),
+                Some(old) => {
+                    has_new_filter |= !feed.conditions.is_subset(&old.conditions);
+                    refiltered.push(feed.is_updating);
+                }
                 None if has_past && feed.is_updating => self.refusals.push(
                     "its new UNION branch would retract rows that the job has read before, and that it never got".to_owned(),
                 ),
@@ -220,71 +206,54 @@ impl Check<'_, '_> {
             self.refusals.push("a filter on its updating input changed, so retractions would not match the rows that it got".to_owned());
         } else if !refiltered.is_empty() {
             self.findings.changes.push(Change::Filter);
-            limitations.push(format!(
-                "the filter before '{name}' applies only to new rows"
-            ));
+            limitations.push(if has_new_filter {
+                format!("the filter before '{name}' applies only to new rows")
+            } else {
+                format!("'{name}' lacks the earlier rows that the removed filter has rejected")
+            });
         }
         self.findings.limitations.append(&mut limitations);
     }
 
     /// Checks the stored input columns, and notes what each of them holds in the rows of the state.
-    fn columns(&mut self, pair: &Pair<'_>) -> Result<()> {
-        let own = Template::by_position(self.stage)?;
-        let stored = || {
-            own.tables
-                .iter()
-                .flat_map(|table| table.columns.iter().chain([&table.name]))
-        };
-        let inputs = self.stage.inputs.len();
-        for (number, origins) in pair.columns.iter().enumerate() {
+    fn columns(&mut self, pair: &StatePair<'_>) -> Result<()> {
+        let (old, own) = (self.old, Template::new(self.stage, position)?);
+        for (input, origins) in pair.columns.iter().enumerate() {
+            // Later stages see an edited column as another one.
+            let place = |at: usize| match origins[at] {
+                Origin::Same(from) => Some(from),
+                Origin::Changed(_) | Origin::New => None,
+            };
+            let columns = identified([&*self.stage, &old.stage], input, place);
+            self.stage.inputs[input].columns = columns;
             for (at, origin) in origins.iter().enumerate() {
-                let (input, token) = (&self.stage.inputs[number], position(number, at));
-                let is_packed = at >= input.key_count();
-                let column = Column {
-                    input: number,
-                    at,
-                    label: if is_packed
-                        || (is_generated(input.fields[at].name())
-                            && !input.columns[at].text().is_empty())
-                    {
-                        plain(input.columns[at].text())
-                    } else {
-                        label(input.fields[at].name(), number, inputs)
-                    },
-                    is_in_subject: own.subject.contains(&token),
-                    is_whole: is_packed || stored().any(|name| name.starts_with(&token)),
+                let column = Column::new(self.stage, &own, &pair.subject, (input, at));
+                let was_used = |from| {
+                    Column::new(&old.stage, &old.template, &old.subject, (input, from)).is_used
                 };
-                let is_used = column.is_whole
-                    || column.is_in_subject
-                    || stored().any(|name| name.contains(&token));
-                match &origin.relation {
-                    Relation::Same(was) => {
-                        let definition = &mut self.stage.inputs[number].columns[at];
-                        if let Some(was) = was {
-                            definition.canonical.clone_from(&was.canonical);
-                        }
-                        if is_used && definition.is_refined {
-                            self.other_values(&column, true);
-                        } else if is_used {
-                            self.doubted_values(&column);
-                        }
+                let definition = &mut self.stage.inputs[input].columns[at];
+                match *origin {
+                    Origin::Same(_) if column.is_used && definition.is_refined => {
+                        definition.doubt = None;
+                        self.other_values(&column, true);
                     }
-                    Relation::Changed(was) if is_used && was_used(pair, &origin.old_name) => {
+                    Origin::Same(_) if column.is_used => self.doubted_values(&column),
+                    Origin::Changed(from) if column.is_used && was_used(from) => {
+                        let is = definition.text().to_owned();
+                        let name = self.stage.inputs[input].fields[at].name();
                         self.findings.changes.push(Change::Expression {
-                            column: if is_generated(input.fields[at].name()) {
+                            column: if is_generated(name) {
                                 "without an alias".to_owned()
                             } else {
                                 column.label.clone()
                             },
-                            was: was.clone(),
-                            is: input.columns[at].text().to_owned(),
+                            was: old.stage.inputs[input].columns[from].text().to_owned(),
+                            is,
                         });
                         self.other_values(&column, false);
                     }
-                    Relation::New if column.is_whole && !self.is_aggregation() => {
-                        self.added(&column)
-                    }
-                    Relation::Changed(_) | Relation::New => {}
+                    Origin::New if column.is_whole && !self.is_aggregation() => self.added(&column),
+                    _ => {}
                 }
             }
         }
@@ -359,7 +328,7 @@ impl Check<'_, '_> {
             ));
         }
         if !input.columns[column.at].past.is_missing() {
-            self.limit(format!(
+            self.findings.gaps.push(format!(
                 "column {label} is NULL in the rows that '{name}' has stored"
             ));
         }
@@ -371,13 +340,18 @@ impl Check<'_, '_> {
         };
     }
 
-    fn edited_arguments(&mut self, edits: Vec<Change>) {
+    fn edited_arguments(&mut self, edits: &[(String, String)]) {
         let name = self.stage.operator.name.clone();
         self.limit(format!(
             "the edited aggregates of '{name}' continue from their earlier values"
         ));
         self.stage.calls = vec![Past::Kept; calls(&self.stage.kind).len()];
-        self.findings.changes.extend(edits);
+        let change = |(was, is): &(String, String)| Change::Argument {
+            was: spelled_out(was, &self.old.stage),
+            is: spelled_out(is, self.stage),
+        };
+        let changes = Vec::from_iter(edits.iter().map(change));
+        self.findings.changes.extend(changes);
     }
 
     /// An accumulator that the state does not have starts empty.
@@ -388,7 +362,7 @@ impl Check<'_, '_> {
     ) -> Result<()> {
         let names = |description: &v1::OperatorDescription| -> Result<BTreeSet<String>> {
             let tables = table_names(&description.tables)?.into_iter();
-            let named = |table: v1::operator_definition::Table| {
+            let named = |table: TableNames| {
                 let is_accumulators = ["groups", "past"].contains(&table.name.as_str());
                 table
                     .columns
@@ -407,7 +381,7 @@ impl Check<'_, '_> {
         if let Some(moved) = kept.find(|kept| is_table(old, kept) != is_table(new, kept)) {
             self.refusals.push(format!(
                 "'{}' has other state now, because the input became updating or append-only",
-                spelled_out(moved, new)
+                spelled_out(moved, self.stage)
             ));
             return Ok(());
         }
@@ -415,7 +389,7 @@ impl Check<'_, '_> {
             return Ok(());
         };
         if retraction(self.stage, 0) != Retraction::None {
-            let added = spelled_out(added, new);
+            let added = spelled_out(added, self.stage);
             self.refusals.push(format!(
                 "'{added}' is new, and its input is updating, so it would get retractions of rows that it never counted"
             ));
@@ -432,7 +406,8 @@ impl Check<'_, '_> {
             wanted.difference(&stored).last(),
             stored.difference(&wanted).last(),
         ) {
-            let (added, dropped) = (spelled_out(added, new), spelled_out(dropped, old));
+            let added = spelled_out(added, self.stage);
+            let dropped = spelled_out(dropped, &self.old.stage);
             self.findings.objections.push(Objection {
                 operator: name.clone(),
                 reason: format!(
@@ -450,7 +425,7 @@ impl Check<'_, '_> {
         let states = stored_calls(&calls, &input.schema, |name| stored.contains(name))?;
         let texts: Vec<String> = calls
             .iter()
-            .map(|call| plain(aggregate(&input.columns, call).text()))
+            .map(|call| aggregate(&input.columns, call).text().to_owned())
             .collect();
         self.stage.calls.resize(calls.len(), Past::Computed);
         for (number, (state, text)) in states.into_iter().zip(texts).enumerate() {
@@ -469,7 +444,7 @@ impl Check<'_, '_> {
                     "{text} is new and NOT NULL, but existing groups have no value for it; declare its argument nullable"
                 ));
             }
-            self.limit(format!("{text} covers only new rows"));
+            (self.findings.gaps).push(format!("{text} covers only new rows"));
         }
         Ok(())
     }
@@ -477,14 +452,11 @@ impl Check<'_, '_> {
     /// Remembers which edit has added each accumulator, so that no later call combines accumulators that have counted different rows.
     fn added_accumulators(
         &mut self,
-        pair: &Pair<'_>,
         renamed: &v1::OperatorDescription,
         new: &v1::OperatorDescription,
     ) -> Result<()> {
-        let calls = calls(&self.stage.kind);
-        let (Some(old), Some(input), false) =
-            (pair.old, self.stage.inputs.first(), calls.is_empty())
-        else {
+        let (old, calls) = (self.old.description, calls(&self.stage.kind));
+        let (Some(input), false) = (self.stage.inputs.first(), calls.is_empty()) else {
             return Ok(());
         };
         let names = |description: &v1::OperatorDescription| -> Result<Vec<String>> {
@@ -507,7 +479,7 @@ impl Check<'_, '_> {
             {
                 if state == Stored::Mixed {
                     let text = aggregate(&input.columns, call);
-                    self.refusals.push(format!("{} needs accumulators that have counted different rows since an earlier edit", plain(text.text())));
+                    self.refusals.push(format!("{} needs accumulators that have counted different rows since an earlier edit", text.text()));
                 }
             }
         }
@@ -516,45 +488,17 @@ impl Check<'_, '_> {
             (name, edit)
         });
         self.findings.added_accumulators = numbered.filter(|(_, edit)| *edit > 0).collect();
-        Ok(())
-    }
-
-    /// Without the types of the sources, only stored columns show that values have become more precise.
-    fn precisions(
-        &mut self,
-        old: &v1::OperatorDescription,
-        new: &v1::OperatorDescription,
-    ) -> Result<()> {
-        let is_updating = (0..self.stage.inputs.len())
-            .any(|input| retraction(self.stage, input) == Retraction::ByValue);
-        for table in &new.tables {
-            let Some(stored) = old.tables.iter().find(|old| old.name == table.name) else {
-                continue;
-            };
-            let (stored, wanted) = (
-                decode_schema(&stored.schema)?,
-                decode_schema(&table.schema)?,
-            );
-            for field in wanted.fields() {
-                let was = stored
-                    .field_with_name(field.name())
-                    .map(|was| was.data_type());
-                if !was.is_ok_and(|was| {
-                    was != field.data_type()
-                        && casts(was, field.data_type())
-                        && !widens(was, field.data_type())
-                }) {
-                    continue;
-                }
-                let what = format!("'{}' of '{}'", field.name(), table.name);
-                self.limit(format!(
-                    "'{}' keeps the earlier precision of {what}",
-                    new.operator_name
-                ));
-                if is_updating {
-                    self.refusals.push(format!("{what} is more precise now, so retractions would not match the stored values"));
-                }
-            }
+        let becomes_updating = input.is_updating() && !self.old.stage.has_updating_input();
+        // A count that has missed rows would decide that a group is empty.
+        if becomes_updating
+            && let Some((partial, _)) = (stored.iter()).find(|(name, edit)| {
+                **edit > 0 && self.findings.added_accumulators.contains_key(*name)
+            })
+        {
+            self.refusals.push(format!(
+                "its input became updating, but '{}' has counted only the rows since an earlier edit",
+                spelled_out(partial, self.stage)
+            ));
         }
         Ok(())
     }
@@ -568,20 +512,34 @@ struct Column {
     is_in_subject: bool,
     /// Its values are stored as they are.
     is_whole: bool,
+    /// The state depends on it.
+    is_used: bool,
 }
 
-/// A snapshot without definitions lists only such columns.
-fn was_used(pair: &Pair<'_>, old_name: &str) -> bool {
-    let definition = pair.old.and_then(|old| old.definition.as_ref());
-    definition
-        .filter(|_| !pair.feeds.old.is_empty())
-        .is_none_or(|old| {
-            let mut names = old
-                .tables
-                .iter()
-                .flat_map(|table| table.columns.iter().chain([&table.name]));
-            old.subject.contains(old_name) || names.any(|name| name.contains(old_name))
-        })
+impl Column {
+    /// `template` names the columns of the stage by their positions.
+    fn new(
+        stage: &Stage<'_>,
+        template: &Template,
+        subject: &Subject,
+        (input, at): (usize, usize),
+    ) -> Self {
+        let token = position(input, at);
+        let is_in_subject =
+            subject.columns.contains(&(input, at)) || template.detail.contains(&token);
+        let is_whole = at >= stage.inputs[input].key_count()
+            || template.names().any(|name| name.starts_with(&token));
+        Self {
+            input,
+            at,
+            label: label(stage, input, at),
+            is_in_subject,
+            is_whole,
+            is_used: is_whole
+                || is_in_subject
+                || template.names().any(|name| name.contains(&token)),
+        }
+    }
 }
 
 /// The calls that have accumulators.
@@ -599,11 +557,7 @@ fn calls(kind: &Kind) -> Vec<v1::AggregateCall> {
 }
 
 fn retraction(stage: &Stage<'_>, input: usize) -> Retraction {
-    let Some(own) = stage
-        .inputs
-        .get(input)
-        .filter(|input| input.feeds.iter().any(|feed| feed.is_updating))
-    else {
+    let Some(own) = stage.inputs.get(input).filter(|input| input.is_updating()) else {
         return Retraction::None;
     };
     let listed = |key: &Vec<u32>| Some(key.clone()).filter(|key| !key.is_empty());

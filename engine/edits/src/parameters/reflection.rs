@@ -1,5 +1,6 @@
 //! Finds the parameters among the fields of a message. A field that nobody has declared becomes one too.
 
+use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use prost::Message;
@@ -10,7 +11,7 @@ use weir_common::impact::Impact;
 use weir_dataflow::{Error, Result};
 
 use super::fields::{field_impact, is_opened};
-use super::recorded::{Recorded, digest, is_recorded};
+use super::values::{Parameters, is_recorded};
 
 const PACKAGE: &str = "weir.v1.";
 
@@ -30,7 +31,7 @@ pub(super) fn short_name(message: &MessageDescriptor) -> &str {
 pub(super) fn record_fields(
     name: &str,
     message: &impl Message,
-    recorded: &mut Recorded,
+    recorded: &mut Parameters,
 ) -> Result<()> {
     let mut root = DynamicMessage::new(descriptor(name)?);
     root.transcode_from(message)
@@ -51,16 +52,8 @@ pub(super) fn record_fields(
                     Value::Message(inner) if is_opened(impact) => pending.push((inner, at)),
                     _ if is_recorded(impact) => {
                         // The messages of a list leave out different fields.
-                        let place = if position == 0 {
-                            String::new()
-                        } else {
-                            format!("{position}:")
-                        };
-                        recorded.add(
-                            format!("{owner}.{}", field.name()),
-                            impact,
-                            place + &text(item),
-                        );
+                        let name = format!("{owner}.{}", field.name());
+                        recorded.add(name, impact, (position, text(item)));
                     }
                     _ => {}
                 }
@@ -70,27 +63,14 @@ pub(super) fn record_fields(
     Ok(())
 }
 
-/// Snapshots store it, so it must not depend on a library's way of printing.
+/// The same for equal values, whatever the order of a map's entries is.
 fn text(value: &Value) -> String {
     match value {
-        Value::Bool(value) => value.to_string(),
-        Value::I32(value) | Value::EnumNumber(value) => value.to_string(),
-        Value::I64(value) => value.to_string(),
-        Value::U32(value) => value.to_string(),
-        Value::U64(value) => value.to_string(),
-        Value::F32(value) => value.to_string(),
-        Value::F64(value) => value.to_string(),
-        Value::String(text) => digest(text),
-        Value::Bytes(bytes) => digest(bytes),
-        Value::Message(message) => digest(message.encode_to_vec()),
-        Value::List(items) => Vec::from_iter(items.iter().map(text)).join(","),
+        Value::Message(message) => format!("{:?}", message.encode_to_vec()),
         Value::Map(entries) => {
-            let entries = entries
-                .iter()
-                .map(|(key, value)| format!("{}={}", text(&key.clone().into()), text(value)));
-            let mut entries = Vec::from_iter(entries);
-            entries.sort();
-            digest(entries.join(","))
+            let entries = entries.iter().map(|(key, value)| (key, text(value)));
+            format!("{:?}", BTreeMap::from_iter(entries))
         }
+        _ => format!("{value:?}"),
     }
 }

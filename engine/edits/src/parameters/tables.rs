@@ -8,14 +8,15 @@ use weir_connectors_api::columns::partition_place;
 use weir_connectors_api::{ConnectorRegistry, DeclaredOption};
 use weir_dataflow::Result;
 use weir_dataflow::types::METADATA_KEY;
-use weir_layout::types::{sql_type, value_class};
+use weir_layout::types::sql_type;
 use weir_proto::v1;
 use weir_proto::v1::sink::LengthEnforcer;
 
-use super::recorded::{Recorded, digest};
+use super::values::Parameters;
+use crate::decoding;
 use crate::definition::of_expression;
-use crate::identity::decoding;
-use crate::meaning::{decode, read_columns, source_columns};
+use crate::meaning::{at, decode, read_columns, source_columns};
+use crate::stored::HASHED;
 
 const FROM_NOW_ON: Impact = Impact::Results(Rule::FromNowOn);
 
@@ -27,22 +28,14 @@ struct Table<'a> {
 }
 
 impl<'a> Table<'a> {
-    fn read(source: &'a v1::Source, connectors: ConnectorRegistry) -> Self {
-        Self {
-            connector: &source.connector,
-            options: &source.options,
-            is_jar: source.jar.is_some(),
-            connectors,
-        }
-    }
-
     /// `impact` gives that of a declared option in this use of the table.
     fn record_options(
         &self,
         impact: impl Fn(&str, DeclaredOption) -> Impact,
-        recorded: &mut Recorded,
+        recorded: &mut Parameters,
     ) {
         for (key, value) in self.options {
+            let key = key.trim_end_matches(HASHED);
             let declared = self
                 .connectors
                 .declared_option(self.connector, self.is_jar, key)
@@ -51,14 +44,7 @@ impl<'a> Table<'a> {
                 .default
                 .is_none_or(|default| !value.eq_ignore_ascii_case(default))
             {
-                // A jar's secrets are not those of the built-in connector with its name.
-                let connector = if self.is_jar { "" } else { self.connector };
-                let value = self.connectors.without_credentials(connector, key, value);
-                recorded.add(
-                    format!("option '{key}'"),
-                    impact(key, declared),
-                    digest(value),
-                );
+                recorded.add(format!("option '{key}'"), impact(key, declared), value);
             }
         }
     }
@@ -75,7 +61,7 @@ impl<'a> Table<'a> {
 pub(super) fn source(
     source: &v1::Source,
     connectors: ConnectorRegistry,
-    recorded: &mut Recorded,
+    recorded: &mut Parameters,
 ) -> Result<()> {
     let impact = |key: &str, declared: DeclaredOption| {
         if decoding::covers(source, key) {
@@ -84,65 +70,42 @@ pub(super) fn source(
             declared.read
         }
     };
-    Table::read(source, connectors).record_options(impact, recorded);
+    let table = Table {
+        connector: &source.connector,
+        options: &source.options,
+        is_jar: source.jar.is_some(),
+        connectors,
+    };
+    table.record_options(impact, recorded);
     if let Some(watermark) = &source.watermark {
-        // Without the table's name, which can change.
-        let columns = source_columns(source, &read_columns("", &*decode(&source.read_schema)?));
-        let time = columns
-            .get(watermark.time_column as usize)
-            .map_or("", |column| column.text());
+        let read = read_columns(&source.table, &*decode(&source.read_schema)?, false);
+        let columns = source_columns(source, &read)?;
         let expression = of_expression(watermark.expr.as_ref(), &columns);
-        let value = digest(format!("{time} AS {}", expression.text()));
-        recorded.add(
-            "Source.watermark".to_owned(),
-            Impact::Results(Rule::Watermark),
-            value,
+        let value = (
+            at(&columns, watermark.time_column).shape(),
+            expression.shape(),
         );
+        recorded.add("Source.watermark", Impact::Results(Rule::Watermark), value);
     }
     Ok(())
 }
 
-/// Unlike a source, a lookup table has no description of its own.
+/// Unlike a source, a lookup table has no description with its origins.
 pub(super) fn lookup(
-    source: &v1::Source,
+    table: &v1::Source,
     connectors: ConnectorRegistry,
-    recorded: &mut Recorded,
+    recorded: &mut Parameters,
 ) -> Result<()> {
-    let table = Table::read(source, connectors);
-    table.record_options(|_, declared| declared.read, recorded);
-    let location = connectors.location(&source.connector, &source.options);
-    let names = Vec::from_iter(location.all_names().map(String::as_str)).join("\n");
-    let value = digest(format!("{}\n{names}", source.connector));
-    recorded.add(
-        "Source.location".to_owned(),
-        Impact::Identity(Rule::Unproved),
-        value,
-    );
-    let (read, all) = (decode(&source.read_schema)?, decode(&source.table_schema)?);
-    for field in read.fields() {
-        let name = field.name();
-        recorded.add_of_column(
-            format!("the type of column '{name}'"),
-            FROM_NOW_ON,
-            digest(value_class(&sql_type(field))),
-        );
-        if let Ok(position) = all.index_of(name)
-            && table.is_positional(&["format"])
-        {
-            recorded.add_of_column(
-                format!("the position of column '{name}'"),
-                Impact::UNKNOWN,
-                position.to_string(),
-            );
-        }
-    }
-    Ok(())
+    let location = connectors.location(&table.connector, &table.options);
+    let value = (&table.connector, Vec::from_iter(location.all_names()));
+    recorded.add("Source.location", Impact::Identity(Rule::Unproved), value);
+    source(table, connectors, recorded)
 }
 
 pub(super) fn sink(
     sink: &v1::Sink,
     connectors: ConnectorRegistry,
-    recorded: &mut Recorded,
+    recorded: &mut Parameters,
 ) -> Result<()> {
     let table = Table {
         connector: &sink.connector,
@@ -158,14 +121,10 @@ pub(super) fn sink(
     let schema = decode(&sink.schema)?;
     if table.is_positional(&["format", "value.format"]) {
         let names = Vec::from_iter(schema.fields().iter().map(|field| field.name().as_str()));
-        recorded.add(
-            "Sink.column_order".to_owned(),
-            FROM_NOW_ON,
-            digest(names.join("\n")),
-        );
+        recorded.add("Sink.column_order", FROM_NOW_ON, names);
     }
     if let Some(value) = record_key(&table, sink, &schema) {
-        recorded.add("Sink.record_key".to_owned(), Impact::UNKNOWN, value);
+        recorded.add("Sink.record_key", Impact::UNKNOWN, value);
     }
     let partitions = BTreeMap::from_iter(
         schema
@@ -174,11 +133,7 @@ pub(super) fn sink(
             .filter_map(|field| Some((partition_place(field)?, field.name()))),
     );
     for name in partitions.into_values() {
-        recorded.add(
-            "Sink.partitioning".to_owned(),
-            Impact::UNKNOWN,
-            digest(name),
-        );
+        recorded.add("Sink.partitioning", Impact::UNKNOWN, name);
     }
     for (at, field) in (0..).zip(schema.fields()) {
         sink_column(sink, at, field, recorded);
@@ -208,10 +163,10 @@ fn record_key(table: &Table<'_>, sink: &v1::Sink, schema: &Schema) -> Option<Str
         };
         format!("{name} {type_name}")
     });
-    Some(digest(Vec::from_iter(columns).join("\n")))
+    Some(Vec::from_iter(columns).join("\n"))
 }
 
-fn sink_column(sink: &v1::Sink, at: u32, field: &Field, recorded: &mut Recorded) {
+fn sink_column(sink: &v1::Sink, at: u32, field: &Field, recorded: &mut Parameters) {
     let (name, type_name) = (field.name(), sql_type(field));
     if let Some(key) = field
         .metadata()
@@ -221,16 +176,14 @@ fn sink_column(sink: &v1::Sink, at: u32, field: &Field, recorded: &mut Recorded)
         recorded.add(
             format!("the metadata key of column '{name}'"),
             FROM_NOW_ON,
-            digest(key),
+            key,
         );
     }
     if sink.drop_null_rows {
-        let value = sink.not_null.contains(&at).to_string();
-        recorded.add_of_column(
-            format!("the NOT NULL constraint of column '{name}'"),
-            Impact::UNKNOWN,
-            value,
-        );
+        let name = format!("the NOT NULL constraint of column '{name}'");
+        if let Some(parameter) = recorded.add(name, Impact::UNKNOWN, sink.not_null.contains(&at)) {
+            parameter.is_of_column = true;
+        }
     }
     if sink.length_enforcer() == LengthEnforcer::TrimPad
         && (type_name.contains("CHAR(") || type_name.contains("BINARY("))
@@ -244,7 +197,7 @@ fn sink_column(sink: &v1::Sink, at: u32, field: &Field, recorded: &mut Recorded)
         recorded.add(
             format!("the enforced length of column '{name}'"),
             impact,
-            digest(type_name),
+            type_name,
         );
     }
 }

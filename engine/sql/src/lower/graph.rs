@@ -2,7 +2,7 @@
 
 use weir_proto::v1::{self, Partitioning};
 
-use super::identity::{Identity, identities};
+use super::identity::uids;
 use super::{dead_letters, encode, properties};
 use crate::rel::layout::layout;
 use crate::rel::operator::Node;
@@ -10,7 +10,7 @@ use crate::rel::operator::Node;
 /// Vertices and edges of a job, of which [`set_parallelism`] is not said yet.
 pub(crate) fn build(nodes: &[Node]) -> (Vec<v1::Vertex>, Vec<v1::Edge>) {
     let layout = layout(nodes, 1);
-    let identities = identities(nodes);
+    let uids = uids(nodes);
     let mut vertices = Vec::with_capacity(layout.chains.len());
     for (id, chain) in layout.chains.iter().enumerate() {
         let names: Vec<_> = chain
@@ -27,7 +27,7 @@ pub(crate) fn build(nodes: &[Node]) -> (Vec<v1::Vertex>, Vec<v1::Edge>) {
             parallelism: layout.parallelism[id],
             chain: chain
                 .iter()
-                .map(|node| operator(&nodes[*node], &identities[*node], nodes))
+                .map(|node| operator(&nodes[*node], &uids[*node], nodes))
                 .collect(),
             fixed_parallelism: is_single,
             own_parallelism: has_own && !is_single,
@@ -83,17 +83,15 @@ pub(crate) fn set_parallelism(graph: &mut v1::JobGraph, parallelism: u32) {
     }
 }
 
-fn operator(node: &Node, identity: &Identity, nodes: &[Node]) -> v1::Operator {
+fn operator(node: &Node, uid: &str, nodes: &[Node]) -> v1::Operator {
     v1::Operator {
-        uid: identity.uid.clone(),
-        lineage: identity.lineage.clone(),
-        unfiltered_lineage: identity.unfiltered_lineage.clone(),
+        uid: uid.to_owned(),
         name: node.name.clone(),
         output_schema: node.schema.clone(),
         every_change: node.every_change,
         dead_letters: dead_letters::of(node, nodes).into(),
-        added_accumulators: Default::default(),
         properties: Some(properties::of(node)),
         kind: Some(node.kind.clone()),
+        ..Default::default()
     }
 }

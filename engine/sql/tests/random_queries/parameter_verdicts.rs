@@ -115,7 +115,7 @@ fn a_lookup_table_is_identified_by_its_location() {
         &[
             (appended, moved, named),
             (allowed, moved, named),
-            (appended, swapped, "the position of column"),
+            (appended, swapped, "shops.shop was field 1"),
         ],
     );
     check("refused", &[(updated, moved, "allow-changed-sources")]);
@@ -193,7 +193,18 @@ fn a_snapshot_has_no_secret() {
             script.replace("first", password)
         )))
     });
-    assert_eq!(first.descriptions, second.descriptions);
+    assert_eq!(first, second);
+    assert!(!String::from_utf8_lossy(&first.graph).contains("first"));
+
+    let signed = "CREATE TABLE rates (id INT, rate INT)
+        WITH ('connector' = 'http', 'url' = 'http://rates/{id}?code=hidden', 'format' = 'json');
+        INSERT INTO log SELECT rate FROM (SELECT *, PROCTIME() AS pt FROM sales) s
+        JOIN rates FOR SYSTEM_TIME AS OF s.pt r ON s.shop = r.id;";
+    let mut graph = plan(&format!("{TABLES}{signed}"));
+    graph
+        .options
+        .insert("example.parameter".to_owned(), "hidden".to_owned());
+    assert!(!String::from_utf8_lossy(&manifest(&graph).graph).contains("hidden"));
 }
 
 #[test]

@@ -139,11 +139,6 @@ fn everyday_edits_are_exact() {
             ),
             (TOTALS, ("earliest-offset", "latest-offset"), ""),
             (TOTALS, ("AS ts)", "AS ts - INTERVAL '1' HOUR)"), ""),
-            (
-                TOTALS,
-                ("INSERT", "SET 'table.exec.state.ttl' = '1 d'; INSERT"),
-                "",
-            ),
             (cast, ("CAST(", "TRY_CAST("), ""),
         ],
     );
@@ -386,9 +381,9 @@ fn filters_are_compared_with_those_of_a_released_materializer() {
             script(was)
         );
         let mut released = manifest(&plan(&forced));
-        for description in &mut released.descriptions {
-            description.definition = None;
-        }
+        let mut earlier = plan(&forced);
+        earlier.options.remove("table.exec.sink.upsert-materialize");
+        released.graph = weir_edits::stored_graph(&earlier, CONNECTORS);
         let edit = judge(&plan(&script(is)), released, false, CONNECTORS).ok()?;
         Some(edit.verdict.unwrap().kind())
     };
@@ -485,26 +480,59 @@ fn stored_accumulators_serve_a_new_aggregate_over_updating_input() {
 }
 
 #[test]
-fn the_stored_types_of_a_released_snapshot_show_widened_arithmetic() {
-    for (argument, kind) in [("seller", Kind::Exact), ("seller * 1000", Kind::FromNowOn)] {
-        let script = format!(
-            "{TABLES}INSERT INTO keyed SELECT id, MAX(x) FROM (SELECT id, {argument} AS x FROM orders) GROUP BY id;"
-        );
-        let mut released = manifest(&plan(&script));
-        for description in &mut released.descriptions {
-            description.definition = None;
-            description
-                .definitions
-                .retain(|label, _| label.starts_with('\''));
-        }
-        let judged = judge(
-            &plan(&script.replace("seller INT", "seller BIGINT")),
-            released,
-            false,
-            CONNECTORS,
-        );
-        assert_eq!(judged.unwrap().verdict.unwrap().kind(), kind);
+fn a_snapshot_without_a_graph_fits_only_the_same_operators_and_is_never_exact() {
+    let script = format!("{TABLES}{TOTALS} HAVING SUM(amount) > 1;");
+    let mut released = manifest(&plan(&script));
+    released.graph.clear();
+    let judged = |from: &str, to: &str| {
+        let edited = plan(&script.replace(from, to));
+        judge(&edited, released.clone(), false, CONNECTORS)
+    };
+    for (from, to) in [("INSERT", "INSERT"), ("'eu:1'", "'us:1'")] {
+        let verdict = judged(from, to).unwrap().verdict.unwrap();
+        assert_eq!(verdict.kind(), Kind::FromNowOn);
+        assert!(verdict.summary.contains("only if the script is unchanged"));
     }
+    for (from, to) in [("> 1", "> 2"), ("SUM(", "MAX("), ("'a;b'", "'c'")] {
+        let refusal = judged(from, to).unwrap_err().message;
+        assert!(refusal.contains("unchanged script first"), "{refusal}");
+    }
+}
+
+#[test]
+fn a_removed_filter_is_named_as_such() {
+    let filtered = format!(
+        "SET 'execution.state-recovery.allow-changed-filters' = 'true'; {}",
+        TOTALS.replace("GROUP", "WHERE amount > 1 GROUP")
+    );
+    check(
+        "from now on",
+        &[
+            (&filtered, ("WHERE amount > 1", ""), "the removed filter"),
+            (&filtered, ("> 1", "> 2"), "applies only to new rows"),
+        ],
+    );
+}
+
+#[test]
+fn the_open_sessions_of_an_earlier_release_do_not_split() {
+    use weir_proto::v1::operator::Kind::WindowAggregate;
+    let planned = plan(&format!(
+        "{TABLES}CREATE TABLE stays (id INT, ts TIMESTAMP(3), WATERMARK FOR ts AS ts)
+         WITH ('connector' = 'filesystem', 'path' = '/stays', 'format' = 'debezium-json');
+         INSERT INTO log SELECT COUNT(*) FROM SESSION(TABLE stays PARTITION BY id, DESCRIPTOR(ts), INTERVAL '1' HOUR)
+         GROUP BY id, window_start, window_end;"
+    ));
+    let mut released = planned.clone();
+    let vertices = released.vertices.iter_mut();
+    for operator in vertices.flat_map(|vertex| &mut vertex.chain) {
+        if let Some(WindowAggregate(spec)) = &mut operator.kind {
+            assert!(std::mem::take(&mut spec.splits_sessions));
+        }
+    }
+    let edit = judge(&planned, manifest(&released), false, CONNECTORS).unwrap();
+    let summary = edit.verdict.unwrap().summary;
+    assert!(summary.contains("sessions that are open now"), "{summary}");
 }
 
 #[test]
@@ -515,7 +543,7 @@ fn an_integer_that_did_not_fit_may_have_been_read_as_null() {
     );
     let found = verdict(BY_BUYER, &[lenient, ("buyer INT", "buyer BIGINT")]);
     assert!(
-        found.starts_with("from now on") && found.contains("read as NULL"),
+        found.starts_with("refused") && found.contains("read as NULL"),
         "{found}"
     );
 }

@@ -31,6 +31,7 @@ fn snapshot(graph: &v1::JobGraph) -> v1::Manifest {
         max_parallelism: graph.max_parallelism,
         operators: parts.collect(),
         descriptions,
+        graph: weir_edits::stored_graph(graph, crate::testing::CONNECTORS),
         ..Default::default()
     }
 }

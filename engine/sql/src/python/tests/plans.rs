@@ -169,19 +169,6 @@ fn operator_identities_do_not_depend_on_the_code() {
     };
     assert_ne!(before.vertices, after.vertices);
     assert_eq!(uids(&before), uids(&after));
-
-    let mut lineage = |query: &str| {
-        let graph = graph(session, query);
-        let mut all = operators(&graph);
-        all.find(|it| it.name == "GroupAggregate")
-            .unwrap()
-            .lineage
-            .clone()
-    };
-    assert_eq!(
-        lineage("SELECT x, SUM(y) FROM t GROUP BY x"),
-        lineage("SELECT x, SUM(y), MAX(f(y)) FROM t GROUP BY x")
-    );
 }
 
 /// The operators that call Python.

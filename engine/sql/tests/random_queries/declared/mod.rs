@@ -102,8 +102,6 @@ struct Run<'a> {
     steps: &'a [Step],
     random: SmallRng,
     sink: Sink,
-    /// The steps before the edit are read at once, so that no state expires.
-    is_backlog: bool,
 }
 
 impl<'a> Run<'a> {
@@ -112,7 +110,6 @@ impl<'a> Run<'a> {
             steps,
             random: SmallRng::seed_from_u64(1),
             sink: Sink::default(),
-            is_backlog: false,
         }
     }
 
@@ -122,12 +119,7 @@ impl<'a> Run<'a> {
 
     fn read(&mut self, job: &mut Job, steps: std::ops::Range<usize>) -> weir_dataflow::Result<()> {
         for at in steps {
-            let second = if self.is_backlog {
-                at.max(self.cut() - 1)
-            } else {
-                at
-            };
-            job.tick(NOW_MS + i64::try_from(second).unwrap() * 1000)?;
+            job.tick(NOW_MS + i64::try_from(at).unwrap() * 1000)?;
             job.read(&self.steps[at..=at], &mut self.random)?;
             job.settle(&mut self.random)?;
         }
@@ -183,22 +175,17 @@ fn outcome(old: &JobGraph, new: &JobGraph, steps: &[Step]) -> Outcome {
     if !is_exact(old, new) {
         return Outcome::NotExact;
     }
-    let run = |first, is_backlog| {
-        let run = Run {
-            is_backlog,
-            ..Run::new(steps)
-        };
+    let run = |first| {
+        let run = Run::new(steps);
         catch_unwind(AssertUnwindSafe(|| run.edit(first, new).ok()))
             .ok()
             .flatten()
     };
-    let Some(expected) = run(new, false) else {
+    let Some(expected) = run(new) else {
         return Outcome::Invalid;
     };
-    match run(old, false) {
-        Some(found) if found == expected || run(new, true).as_ref() == Some(&found) => {
-            Outcome::Exact
-        }
+    match run(old) {
+        Some(found) if found == expected => Outcome::Exact,
         _ => Outcome::WronglyExact,
     }
 }

@@ -1,24 +1,25 @@
-//! Records how a source makes columns of its records. The name of a column alone does not say what it holds.
+//! Compares how two versions of a table make columns of their records. The name of a column alone does not say what it holds.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
 use arrow::datatypes::{DataType, Field};
 use weir_connectors_api::ConnectorRegistry;
+use weir_dataflow::Result;
+use weir_dataflow::types::{LogicalType, METADATA_KEY};
 use weir_layout::types::sql_type;
 use weir_proto::v1;
 
-use crate::definition::{Cause, Doubt};
+use crate::definition::{Cause, Doubt, Retyping};
 use crate::meaning::decode;
 
 type Entries = BTreeMap<String, String>;
 
 const POSITION: &str = "position of ";
 const SELECTION: &str = "selected records";
-const LENIENT: &str = "ignores parse errors";
 
 /// The format options that change decoded values: the name, the default, and a part of the SQL types that it affects.
-/// None of them is a credential. Snapshots store them, so the list is fixed; a change of another option affects all columns.
+/// A change of another option affects all columns.
 const VALUE_OPTIONS: &[(&str, Option<&str>, &str)] = &[
     ("array-element-delimiter", Some(";"), "<"),
     ("charset", Some("UTF-8"), ""),
@@ -148,8 +149,8 @@ pub(crate) fn covers(source: &v1::Source, key: &str) -> bool {
         })
 }
 
-/// Entries of `OperatorDescription.definitions`.
-pub(crate) fn entries(source: &v1::Source, connectors: ConnectorRegistry) -> Entries {
+/// The format and the position of each column, and what selects records.
+fn entries(source: &v1::Source, connectors: ConnectorRegistry) -> Entries {
     let mut entries = Entries::new();
     let ((Some(value), record_key), Ok(table)) = (formats(source), decode(&source.table_schema))
     else {
@@ -176,14 +177,65 @@ pub(crate) fn entries(source: &v1::Source, connectors: ConnectorRegistry) -> Ent
         .iter()
         .filter_map(|(name, default)| value.option(name, *default));
     entries.insert(SELECTION.to_owned(), Vec::from_iter(selection).join(", "));
-    if value.option("ignore-parse-errors", Some("false")).is_some() {
-        entries.insert(LENIENT.to_owned(), "true".to_owned());
-    }
     entries
 }
 
-/// The entries of a source in a snapshot and in the job.
-pub(crate) struct Comparison<'a> {
+/// Why the same records may give other rows.
+pub(crate) struct Decoding {
+    /// Why other records may be read now.
+    pub records: Option<Doubt>,
+    /// One for each column that the new table reads.
+    pub columns: Vec<Column>,
+}
+
+#[derive(Default)]
+pub(crate) struct Column {
+    /// Its type has changed in another way than by more digits before the point.
+    pub is_refined: bool,
+    pub doubt: Option<Doubt>,
+}
+
+/// `is_earlier`: an earlier release has planned `old`. Those read a DECIMAL that did not fit as NULL, as Flink's connectors do.
+pub(crate) fn compare(
+    (old, is_earlier): (&v1::Source, bool),
+    new: &v1::Source,
+    connectors: ConnectorRegistry,
+) -> Result<Decoding> {
+    let [was, is] = [old, new].map(|source| entries(source, connectors));
+    let comparison = Comparison::new(&new.table, &was, &is);
+    let is_lenient = old.options.iter().any(|(key, value)| {
+        key.ends_with("ignore-parse-errors") && value.trim().eq_ignore_ascii_case("true")
+    });
+    let (before, read) = (decode(&old.read_schema)?, decode(&new.read_schema)?);
+    let column = |field: &Field| {
+        let (name, is) = (field.name(), LogicalType::from_field(field)?);
+        let key = field.metadata().get(METADATA_KEY);
+        let was = before.fields().iter().find(|old| {
+            old.metadata().get(METADATA_KEY) == key && (key.is_some() || old.name() == name)
+        })?;
+        // A source reads only the fields of a ROW that the query uses.
+        let retyping = Retyping::of_common_fields(&LogicalType::from_field(was)?, &is);
+        let had_nulls =
+            is_lenient || ((is_earlier || old.jar.is_some()) && sql_type(was).contains("DECIMAL"));
+        let nulls = (retyping == Retyping::Wider && had_nulls).then(|| {
+            let table = &new.table;
+            let reason = format!("{table}.{name} was read as NULL where it did not fit its type");
+            Doubt::new(Cause::Values, reason)
+        });
+        Some(Column {
+            is_refined: retyping > Retyping::Wider,
+            doubt: comparison.column(name).or(nulls),
+        })
+    };
+    let fields = read.fields().iter();
+    Ok(Decoding {
+        records: comparison.records(),
+        columns: Vec::from_iter(fields.map(|field| column(field).unwrap_or_default())),
+    })
+}
+
+/// The entries of a table in a snapshot and in the job.
+struct Comparison<'a> {
     table: &'a str,
     old: &'a Entries,
     new: &'a Entries,
@@ -192,7 +244,7 @@ pub(crate) struct Comparison<'a> {
 }
 
 impl<'a> Comparison<'a> {
-    pub fn new(table: &'a str, old: &'a Entries, new: &'a Entries) -> Self {
+    fn new(table: &'a str, old: &'a Entries, new: &'a Entries) -> Self {
         let positions = old.iter().filter(|(key, _)| key.starts_with(POSITION));
         let moved = positions
             .filter_map(|(key, was)| {
@@ -219,42 +271,30 @@ impl<'a> Comparison<'a> {
             .filter(|(was, is)| was != is)
     }
 
-    /// Why other records may be read now.
-    pub fn records(&self) -> Option<Doubt> {
-        let (was, is) = self.changed(SELECTION)?;
-        Some(Doubt::new(format!(
-            "the format of table '{}' selected records by [{was}] and now by [{is}]",
-            self.table
-        )))
+    fn records(&self) -> Option<Doubt> {
+        let ((was, is), table) = (self.changed(SELECTION)?, self.table);
+        let reason =
+            format!("the format of table '{table}' selected records by [{was}] and now by [{is}]");
+        Some(Doubt::new(Cause::Values, reason))
     }
 
-    /// Why the same record may give another value for a column.
-    pub fn column(&self, name: &str, is_widened: bool) -> Option<Doubt> {
+    fn column(&self, name: &str) -> Option<Doubt> {
         let (table, own) = (self.table, position_key(name));
         if let Some((key, was, is)) = self.moved.iter().find(|(key, ..)| key.starts_with(&own)) {
             let path = key.trim_start_matches(POSITION).replace('`', "");
             let any_moved =
                 |way: Ordering| self.moved.iter().any(|(_, was, is)| is.cmp(was) == way);
-            return Some(Doubt {
-                // A field that the producer has added or removed shifts the others one way.
-                cause: if any_moved(Ordering::Less) && any_moved(Ordering::Greater) {
-                    Cause::Redefinition
-                } else {
-                    Cause::Decoding
-                },
-                ..Doubt::new(format!(
-                    "{table}.{path} was field {was} and is now field {is}"
-                ))
-            });
+            // A field that the producer has added or removed shifts the others one way.
+            let cause = if any_moved(Ordering::Less) && any_moved(Ordering::Greater) {
+                Cause::Redefinition
+            } else {
+                Cause::Values
+            };
+            let reason = format!("{table}.{path} was field {was} and is now field {is}");
+            return Some(Doubt::new(cause, reason));
         }
-        if let Some((was, is)) = self.changed(&format_key(name)) {
-            return Some(Doubt::new(format!(
-                "{table}.{name} was decoded as [{was}] and is now decoded as [{is}]"
-            )));
-        }
-        (is_widened && self.old.contains_key(LENIENT)).then(|| Doubt {
-            reason: format!("{table}.{name} was read as NULL where it did not fit its type").into(),
-            cause: Cause::Overflow,
-        })
+        let (was, is) = self.changed(&format_key(name))?;
+        let reason = format!("{table}.{name} was decoded as [{was}] and is now decoded as [{is}]");
+        Some(Doubt::new(Cause::Values, reason))
     }
 }

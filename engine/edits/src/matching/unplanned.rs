@@ -1,0 +1,58 @@
+//! Matches by UID what no plan can match: a snapshot without a graph, and the parts of operators without a description.
+//!
+//! A UID covers the text of an operator and of all before it, but no type, option or setting.
+
+use weir_layout::compare::{changes, check_operator};
+use weir_layout::describe::find;
+use weir_proto::v1;
+
+use super::{Context, Findings, Successor};
+use crate::stage::Stage;
+use crate::wording::spelled_out;
+
+pub(super) const NOT_JUDGED: &str = "the snapshot is from a release before 0.4.0 and has no plan to compare with, \
+    so the results are exact only if the script is unchanged";
+
+/// The stage's own UID if the snapshot has that, and whether the layouts fit.
+pub(super) fn compare<'a>(
+    context: &Context<'a>,
+    stage: &Stage<'_>,
+    new: &'a v1::OperatorDescription,
+) -> Option<(&'a str, Findings)> {
+    let (uid, mut findings) = (new.operator_uid.as_str(), Findings::default());
+    // The first snapshot format has no descriptions. Task managers compare its layouts.
+    let Some(old) = find(&context.manifest.descriptions, uid) else {
+        return has_part(context.manifest, uid).then_some((uid, findings));
+    };
+    let shown = |text: &str| spelled_out(text, stage);
+    match check_operator(old, new) {
+        Err(refusal) => findings.incompatible = Some(shown(&refusal)),
+        Ok(migration) if migration.is_identity() => {}
+        Ok(_) => findings.migration = Some(changes(old, new, [&shown, &shown])),
+    }
+    findings
+        .added_accumulators
+        .clone_from(&old.added_accumulators);
+    Some((uid, findings))
+}
+
+/// Rows can be in flight to any operator.
+pub(super) fn keep_undescribed(context: &mut Context<'_>) {
+    let vertices = context.graph.vertices.iter();
+    for operator in vertices.flat_map(|vertex| &vertex.chain) {
+        let uid = &operator.uid;
+        if find(context.wanted, uid).is_none() && has_part(context.manifest, uid) {
+            let successor = Successor {
+                uid: uid.clone(),
+                ..Successor::default()
+            };
+            let successors = &mut context.matching.successors;
+            successors.entry(uid.clone()).or_insert(successor);
+        }
+    }
+}
+
+fn has_part(manifest: &v1::Manifest, uid: &str) -> bool {
+    let mut parts = manifest.operators.iter();
+    parts.any(|part| part.operator_uid == uid)
+}
