@@ -203,7 +203,7 @@ impl<'a> Backfill<'a> {
             is_last,
             sources: sources::replays(&self.readings, previous, checkpoint, &self.request.options)?,
             descriptions: crate::describe::describe(self.request.new, self.request.connectors)?,
-            graph: crate::stored_graph(&plan, self.request.connectors),
+            graph: crate::stored::stored_graph(&plan, self.request.connectors),
             previous_python: self.request.previous.python.clone(),
             previous_java: self.request.previous.java.as_deref().cloned(),
             is_exact: self.is_exact(),

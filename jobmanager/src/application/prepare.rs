@@ -61,7 +61,7 @@ pub(super) async fn job(
         mut own,
     } = check_state(applications, name, number, &mut graph, restore).await?;
     if applications.term.view().cluster_version() < MAX_CLUSTER_VERSION {
-        graph.ledger = None;
+        (graph.ledger, graph.restored_graph) = (None, Vec::new());
         [&mut pending, &mut own]
             .into_iter()
             .for_each(downgrade_ledger);

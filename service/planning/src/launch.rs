@@ -9,8 +9,8 @@ use weir_proto::v1::application_operation::Kind;
 
 use crate::context::Context;
 use crate::error::{Error, Result};
-use crate::ledger;
 use crate::state::{State, is_latest_point};
+use crate::{ledger, upgrade};
 
 /// The snapshot that a job starts from.
 pub struct Restored<'a> {
@@ -36,7 +36,15 @@ pub async fn prepare(
 ) -> Result<Launch> {
     let mut history = ledger::history(context).await?;
     let (mut state, mut edit, mut most) = (None, Edit::default(), v1::SinkContents::Complete);
-    if let Some(Restored { point, manifest }) = restored {
+    if let Some(Restored {
+        point,
+        mut manifest,
+    }) = restored
+    {
+        if let Some(record) = context.record.filter(|_| manifest.graph.is_empty()) {
+            upgrade::manifest(context, record, point.version, &mut manifest).await?;
+            graph.restored_graph.clone_from(&manifest.graph);
+        }
         // A recreated application goes on skipping.
         if context
             .record

@@ -108,6 +108,7 @@ impl State {
                 .collect(),
             operators: operators.filter(has_state).map(placeholder_state).collect(),
             descriptions,
+            graph: weir_edits::stored_graph(graph, connectors),
             query_time_ms: weir_upgrade::records_query_time(graph).then_some(0),
             commit_status: v1::CommitStatus::Confirmed.into(),
             ..Default::default()

@@ -3,12 +3,11 @@
 use weir_application::reconcile::{RecordExt as _, VersionExt as _};
 use weir_application::spec::program_kind;
 use weir_edits::ledger::History;
-use weir_edits::upgrade::{add_parameters, lacks_parameters};
 use weir_proto::v1;
 use weir_proto::v1::program::Kind;
 
 use crate::context::Context;
-use crate::error::{Error, Result};
+use crate::error::Result;
 use crate::files::file_name;
 use crate::storage::{Storage, find_plan};
 
@@ -44,22 +43,20 @@ pub(crate) async fn planned_parallelism(
     Ok(latest.parallelism)
 }
 
-/// Adds the parameters that a snapshot of release 0.2.0 lacks, from the plan of the version that wrote it.
+/// Adds the graph that a snapshot of a release before 0.4.0 lacks, from the plan of the version that wrote it.
 pub(crate) async fn manifest(
     context: Context<'_>,
     record: &v1::ApplicationRecord,
     writer: u64,
     manifest: &mut v1::Manifest,
 ) -> Result<()> {
-    if lacks_parameters(manifest)
+    if manifest.graph.is_empty()
         && let Some(version) = record
             .version(writer)
             .filter(|version| version.is_planned())
     {
         let plan = context.load_plan(record, version).await?;
-        let complete = weir_edits::describe(&plan, context.connectors)
-            .map_err(|error| Error::undescribed(writer, &error))?;
-        add_parameters(manifest, &complete);
+        manifest.graph = weir_edits::stored_graph(&plan, context.connectors);
     }
     Ok(())
 }

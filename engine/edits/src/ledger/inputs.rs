@@ -91,7 +91,7 @@ pub(super) fn sources<'a>(
     let wanted = describe(start.graph, connectors)?;
     let job = Job {
         flow: Flow::new(start.graph),
-        matching: Matching::new(start.graph, &wanted, manifest)?,
+        matching: Matching::new(start.graph, &wanted, manifest, connectors)?,
         wanted: &wanted,
         manifest,
         identities,

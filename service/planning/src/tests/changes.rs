@@ -396,10 +396,7 @@ async fn as_released(service: &mut Service, edit: impl Fn(&mut v1::Operator)) ->
 #[tokio::test]
 async fn an_unchanged_script_keeps_the_plan_of_an_earlier_release_while_its_job_runs() {
     let mut service = Service::running(COUNT).await;
-    as_released(&mut service, |operator| {
-        operator.unfiltered_lineage.push('x')
-    })
-    .await;
+    as_released(&mut service, |operator| operator.every_change ^= true).await;
     let unchanged = service.check(request(COUNT)).await.unwrap().response;
     assert_eq!(unchanged.change(), Change::None);
     let warnings = unchanged.warnings.concat();
