@@ -112,11 +112,12 @@ pub fn column(
     key: &str,
     split: &Split,
     records: &RawRecords,
-    records_of_rows: &UInt32Array,
+    records_of_rows: &[u32],
 ) -> Result<ArrayRef> {
     let rows = records_of_rows.len();
-    let entries =
-        (records_of_rows.values().iter()).map(|record| &records.entries[*record as usize]);
+    let entries = records_of_rows
+        .iter()
+        .map(|record| &records.entries[*record as usize]);
     let timestamps = entries.clone().map(|entry| match entry.timestamp {
         Timestamp::NotAvailable => ("NoTimestampType", 0),
         Timestamp::CreateTime(ms) => ("CreateTime", ms),
@@ -138,7 +139,11 @@ pub fn column(
         "leader-epoch" => Arc::new(Int32Array::from_iter(
             entries.map(|entry| entry.leader_epoch),
         )),
-        "headers" => take(&records.headers(), records_of_rows, None)?,
+        "headers" => take(
+            &records.headers(),
+            &UInt32Array::from(records_of_rows.to_vec()),
+            None,
+        )?,
         _ => {
             return Err(Error::Config(format!(
                 "connector 'kafka' has no metadata column '{key}'"

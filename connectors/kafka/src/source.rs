@@ -2,7 +2,6 @@
 
 use std::collections::VecDeque;
 
-use arrow::array::UInt32Array;
 use bytes::Bytes;
 use weir_common::metric_names;
 use weir_common::settings::ALLOW_CHANGED_SOURCES;
@@ -372,13 +371,13 @@ impl KafkaSource {
     /// Puts the metadata columns between the decoded ones.
     fn assemble(&self, split: &Split, records: &RawRecords, decoded: Decoded) -> Result<Batch> {
         let rows = decoded.columns.num_rows() as u32;
-        let records_of_rows = self.layout.has_metadata().then(|| {
-            let origins = decoded.record_of_row.clone();
-            UInt32Array::from(origins.unwrap_or_else(|| (0..rows).collect()))
-        });
+        let mut records_of_rows = Vec::new();
+        if self.layout.has_metadata() {
+            let every_one = || (0..rows).collect();
+            records_of_rows = decoded.record_of_row.clone().unwrap_or_else(every_one);
+        }
         self.layout.assemble(decoded, |key, field| {
-            let records_of_rows = records_of_rows.as_ref().expect("the layout has metadata");
-            let column = metadata::column(key, split, records, records_of_rows)?;
+            let column = metadata::column(key, split, records, &records_of_rows)?;
             match column.data_type() == field.data_type() {
                 true => Ok(column),
                 false => Ok(arrow::compute::cast(&column, field.data_type())?),
