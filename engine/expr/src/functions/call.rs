@@ -2,7 +2,7 @@
 //!
 //! A literal argument is a column of one row that every row reads.
 
-use std::fmt::Write as _;
+use std::fmt;
 use std::sync::Arc;
 
 use arrow::array::{
@@ -232,35 +232,13 @@ impl<'a> Text<'a> {
     }
 }
 
-/// Strings of `rows` rows: `write` puts a row's text into the buffer and says whether it is not NULL. What it wrote before saying NULL
-/// would become part of the next row, so it must know first.
+/// Strings of `rows` rows: `write` appends a row's UTF-8, which is validated for all rows at once,
+/// and says whether it is not NULL. What a NULL row has appended is dropped.
 pub(crate) fn texts(
     rows: usize,
-    mut write: impl FnMut(usize, &mut StringBuilder) -> Option<()>,
+    mut write: impl FnMut(usize, &mut Vec<u8>) -> Option<()>,
 ) -> Result<ArrayRef> {
     try_texts(rows, |row, out| write(row, out).map(Ok))
-}
-
-/// As [`texts`], for what can fail.
-pub(crate) fn try_texts(
-    rows: usize,
-    mut write: impl FnMut(usize, &mut StringBuilder) -> Option<Result<()>>,
-) -> Result<ArrayRef> {
-    let mut builder = StringBuilder::with_capacity(rows, rows * 8);
-    let room = size::room();
-    for row in 0..rows {
-        if row == SAMPLED_ROWS {
-            builder = presized(builder, rows)?;
-        }
-        match write(row, &mut builder).transpose()? {
-            Some(()) => builder.append_value(""),
-            None => builder.append_null(),
-        }
-        if builder.values_slice().len() > room {
-            size::check(builder.values_slice().len())?;
-        }
-    }
-    Ok(Arc::new(builder.finish()))
 }
 
 /// Strings that are parts of the rows of `text`. Faster than [`texts`] for short parts.
@@ -271,7 +249,7 @@ pub(crate) fn substrings<'a>(
 ) -> Result<ArrayRef> {
     const BLOCK: usize = 32;
     let source = text.array.value_data();
-    byte_texts(rows, |row, out| {
+    texts(rows, |row, out| {
         let found = part(row, text.get(row)?)?;
         let end = out.len() + found.len();
         // Copying a whole block and dropping the excess avoids a branch on the length.
@@ -281,14 +259,13 @@ pub(crate) fn substrings<'a>(
             _ => out.extend_from_slice(found.as_bytes()),
         }
         out.truncate(end);
-        Some(Ok(()))
+        Some(())
     })
 }
 
-/// As [`try_texts`], for a kernel that appends UTF-8 as bytes, which are validated all at once.
-/// What a NULL row has appended is dropped. A row's size is checked only afterwards.
+/// As [`texts`], for what can fail.
 #[inline]
-pub(crate) fn byte_texts(
+pub(crate) fn try_texts(
     rows: usize,
     mut write: impl FnMut(usize, &mut Vec<u8>) -> Option<Result<()>>,
 ) -> Result<ArrayRef> {
@@ -299,14 +276,11 @@ pub(crate) fn byte_texts(
     for (row, offset) in offsets[1..].iter_mut().enumerate() {
         let start = bytes.len();
         if row == SAMPLED_ROWS {
-            bytes.reserve(estimated_bytes(start, rows).saturating_sub(start));
+            let estimate = (start + start / 8).saturating_mul(rows) / SAMPLED_ROWS;
+            bytes.reserve(estimate.min(ESTIMATED_BYTES).saturating_sub(start));
         }
         let written = write(row, &mut bytes).transpose()?;
-        let end = if written.is_some() {
-            bytes.len()
-        } else {
-            start
-        };
+        let end = written.map_or(start, |()| bytes.len());
         validity.unwrap_or_mark(row, written);
         bytes.truncate(end);
         if end > room {
@@ -329,32 +303,23 @@ pub(crate) fn extended(out: &mut Vec<u8>, length: usize) -> &mut [u8] {
     &mut out[start..]
 }
 
-fn estimated_bytes(sampled: usize, rows: usize) -> usize {
-    ((sampled + sampled / 8).saturating_mul(rows) / SAMPLED_ROWS).min(ESTIMATED_BYTES)
-}
-
-/// Moves the first rows to a builder that probably holds all `rows` without growing.
-fn presized(mut sample: StringBuilder, rows: usize) -> Result<StringBuilder> {
-    let estimate = estimated_bytes(sample.values_slice().len(), rows);
-    if estimate <= sample.values_capacity() {
-        return Ok(sample);
-    }
-    let mut builder = StringBuilder::with_capacity(rows, estimate);
-    builder.append_array(&sample.finish())?;
-    Ok(builder)
-}
-
 /// Appends to a row's text. Once the size limit is passed it drops the text, and [`try_texts`] fails.
 #[inline]
-pub(crate) fn put(out: &mut StringBuilder, text: &str) {
-    if out.values_slice().len() <= size::room() {
-        let _ = out.write_str(text);
+pub(crate) fn put(out: &mut Vec<u8>, text: &str) {
+    if out.len() <= size::room() {
+        out.extend_from_slice(text.as_bytes());
     }
 }
 
-/// Fails if `bytes` more would not fit.
-pub(crate) fn reserve(out: &StringBuilder, bytes: usize) -> Result<()> {
-    size::check(out.values_slice().len().saturating_add(bytes))
+/// Lets `write!` append to a row's text.
+pub(crate) struct Formatted<'a>(pub &'a mut Vec<u8>);
+
+impl fmt::Write for Formatted<'_> {
+    #[inline]
+    fn write_str(&mut self, text: &str) -> fmt::Result {
+        self.0.extend_from_slice(text.as_bytes());
+        Ok(())
+    }
 }
 
 /// The size of a string column under construction, as [`size::bytes`] counts it.
@@ -364,8 +329,11 @@ pub(crate) fn built_bytes(out: &StringBuilder) -> usize {
 
 /// Appends a character to a row's text.
 #[inline]
-pub(crate) fn put_char(out: &mut StringBuilder, c: char) {
-    let _ = out.write_char(c);
+pub(crate) fn put_char(out: &mut Vec<u8>, c: char) {
+    match c.encode_utf8(&mut [0; 4]).as_bytes() {
+        [byte] => out.push(*byte),
+        bytes => out.extend_from_slice(bytes),
+    }
 }
 
 /// Primitives of `rows` rows.

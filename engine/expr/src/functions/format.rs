@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::num::NonZeroUsize;
 use std::rc::Rc;
 
-use arrow::array::{Array, ArrayRef, AsArray, StringBuilder};
+use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Date32Type, Decimal128Type, Float64Type, Int64Type};
 use arrow::datatypes::{TimeUnit, TimestampMillisecondType};
@@ -12,7 +12,7 @@ use datafusion_common::{Result, exec_datafusion_err, exec_err};
 use lru::LruCache;
 use weir_dataflow::types::LogicalType;
 
-use super::call::{Call, Numbers, numbers, try_numbers, try_texts};
+use super::call::{Call, Formatted, Numbers, numbers, texts, try_numbers, try_texts};
 use super::function::Function;
 use super::params::{Argument, Param, Returns};
 use super::parsed::Parsed;
@@ -130,7 +130,7 @@ fn date_format(call: &Call) -> Result<ArrayRef> {
     try_texts(call.rows, |row, out| {
         let point = read(row)?;
         patterns.with(row, |pattern| {
-            pattern.write(out, point);
+            pattern.write(&mut Formatted(out), point);
             Some(Ok(()))
         })
     })
@@ -141,21 +141,17 @@ fn format_granules(call: &Call, pattern: &Pattern, granule: i64) -> Result<Array
     let millis = call.primitive::<TimestampMillisecondType>(0)?;
     let mut last = 0..0;
     let mut text = String::new();
-    let mut builder = StringBuilder::with_capacity(call.rows, call.rows * pattern.usual_length());
-    for row in 0..call.rows {
-        let Some(value) = millis.get(row) else {
-            builder.append_null();
-            continue;
-        };
+    texts(call.rows, |row, out| {
+        let value = millis.get(row)?;
         if !last.contains(&value) {
             text.clear();
             pattern.write(&mut text, Point::from_units(value, 1000));
             let into = value.rem_euclid(granule);
             last = value.saturating_sub(into)..value.saturating_add(granule - into);
         }
-        builder.append_value(&text);
-    }
-    Ok(std::sync::Arc::new(builder.finish()))
+        out.extend_from_slice(text.as_bytes());
+        Some(())
+    })
 }
 
 /// By the pattern, if the call has one. A text that does not follow it may have the default form.
@@ -327,7 +323,7 @@ fn from_unixtime(call: &Call) -> Result<ArrayRef> {
         let utc = Point::from_units(seconds.get(row)?, 1);
         zones.with(row, |zone| {
             patterns.with(row, |pattern| {
-                pattern.write_zoned(out, utc, *zone);
+                pattern.write_zoned(&mut Formatted(out), utc, *zone);
                 Some(Ok(()))
             })
         })
@@ -365,7 +361,8 @@ fn convert_tz(call: &Call) -> Result<ArrayRef> {
         let text = text.get(row)?;
         sources.with(row, |from| {
             targets.with(row, |to| {
-                to.local(read_instant(text, &pattern, *from)?).write(out, 0);
+                to.local(read_instant(text, &pattern, *from)?)
+                    .write(&mut Formatted(out), 0);
                 Some(Ok(()))
             })
         })

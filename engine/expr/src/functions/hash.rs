@@ -10,11 +10,11 @@ use base64::engine::{DecodePaddingMode, Simd};
 use datafusion_common::{Result, exec_err, plan_err};
 use rand::RngExt as _;
 use sha2::Digest;
-use std::fmt::Write as _;
+use std::io::Write as _;
 use uuid::fmt::Hyphenated;
 use weir_dataflow::types::LogicalType;
 
-use super::call::{Call, byte_texts, extended, texts};
+use super::call::{Call, extended, texts, try_texts};
 use super::function::{Function, Kernel};
 use super::params::{Argument, Param, Returns};
 use super::parsed::Parsed;
@@ -52,21 +52,21 @@ pub(super) fn functions() -> Vec<Function> {
     ]
 }
 
-fn put_digest<D: Digest>(out: &mut Vec<u8>, bytes: &[u8]) -> Option<Result<()>> {
+fn put_digest<D: Digest>(out: &mut Vec<u8>, bytes: &[u8]) -> Option<()> {
     let digest = D::digest(bytes);
     let digits = extended(out, 2 * digest.len());
-    const_hex::encode_to_slice(digest, digits).ok().map(Ok)
+    const_hex::encode_to_slice(digest, digits).ok()
 }
 
 fn digests<D: Digest>(call: &Call) -> Result<ArrayRef> {
     let source = bytes_of(call, 0)?;
-    byte_texts(call.rows, |row, out| put_digest::<D>(out, source(row)?))
+    texts(call.rows, |row, out| put_digest::<D>(out, source(row)?))
 }
 
 fn sha2(call: &Call) -> Result<ArrayRef> {
     let (source, bits) = (bytes_of(call, 0)?, call.primitive::<Int32Type>(1)?);
     let digests = Parsed::new(bits.constant, |row| {
-        let put: fn(&mut Vec<u8>, &[u8]) -> Option<Result<()>> = match bits.get(row)? {
+        let put: fn(&mut Vec<u8>, &[u8]) -> Option<()> = match bits.get(row)? {
             224 => put_digest::<sha2::Sha224>,
             256 | 0 => put_digest::<sha2::Sha256>,
             384 => put_digest::<sha2::Sha384>,
@@ -79,18 +79,18 @@ fn sha2(call: &Call) -> Result<ArrayRef> {
         };
         Some(Ok(put))
     })?;
-    byte_texts(call.rows, |row, out| {
+    try_texts(call.rows, |row, out| {
         let bytes = source(row)?;
-        digests.with(row, |put| put(out, bytes))
+        digests.with(row, |put| put(out, bytes).map(Ok))
     })
 }
 
 fn to_base64(call: &Call) -> Result<ArrayRef> {
     let (source, engine) = (bytes_of(call, 0)?, Simd::standard(PAD));
-    byte_texts(call.rows, |row, out| {
+    texts(call.rows, |row, out| {
         let bytes = source(row)?;
         let digits = extended(out, bytes.len().div_ceil(3) * 4);
-        engine.encode_slice(bytes, digits).ok().map(|_| Ok(()))
+        engine.encode_slice(bytes, digits).ok().map(drop)
     })
 }
 
@@ -98,7 +98,7 @@ fn to_base64(call: &Call) -> Result<ArrayRef> {
 fn from_base64(call: &Call) -> Result<ArrayRef> {
     let engine = Simd::standard(PAD.with_decode_padding_mode(DecodePaddingMode::Indifferent));
     let source = bytes_of(call, 0)?;
-    byte_texts(call.rows, |row, out| {
+    try_texts(call.rows, |row, out| {
         let start = out.len();
         engine.decode_vec(source(row)?, out).ok()?;
         Some(match str::from_utf8(&out[start..]) {
@@ -120,10 +120,10 @@ fn hex_result(arguments: &[Argument]) -> Result<LogicalType> {
 fn hex(call: &Call) -> Result<ArrayRef> {
     if is_string(call.data_type(0)?) {
         let source = bytes_of(call, 0)?;
-        return byte_texts(call.rows, |row, out| {
+        return texts(call.rows, |row, out| {
             let bytes = source(row)?;
             let digits = extended(out, 2 * bytes.len());
-            const_hex::encode_to_slice_upper(bytes, digits).ok().map(Ok)
+            const_hex::encode_to_slice_upper(bytes, digits).ok()
         });
     }
     let longs = arrow::compute::cast(&call.array(0)?, &DataType::Int64)?;
@@ -170,11 +170,11 @@ fn unhex(call: &Call) -> Result<ArrayRef> {
 fn uuid(call: &Call) -> Result<ArrayRef> {
     // `Uuid::new_v4` makes a system call each time. This generator is cryptographic too.
     let mut random = rand::rng();
-    byte_texts(call.rows, |_, out| {
+    texts(call.rows, |_, out| {
         let id = uuid::Builder::from_random_bytes(random.random()).into_uuid();
         id.hyphenated()
             .encode_lower(extended(out, Hyphenated::LENGTH));
-        Some(Ok(()))
+        Some(())
     })
 }
 

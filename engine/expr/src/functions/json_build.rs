@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use arrow::array::{Array, ArrayRef, AsArray, StringBuilder};
+use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::datatypes::{DataType, Field};
 use datafusion_common::{Result, exec_err, internal_datafusion_err, plan_err};
 use weir_dataflow::types::LogicalType;
@@ -166,7 +166,7 @@ fn object(call: &Call) -> Result<ArrayRef> {
     let mut text = String::new();
     // The range of each member in `text`, which is empty if the member is left out.
     let mut members: Vec<Range<usize>> = Vec::with_capacity(pairs);
-    let mut write = |row: usize, out: &mut StringBuilder| {
+    let mut write = |row: usize, out: &mut Vec<u8>| {
         text.clear();
         members.clear();
         for (index, key) in keys.iter().enumerate() {
@@ -203,7 +203,7 @@ fn object(call: &Call) -> Result<ArrayRef> {
 fn array(call: &Call) -> Result<ArrayRef> {
     let values = Values::new(call, 1..call.len())?;
     let mut text = String::new();
-    let mut write = |row: usize, out: &mut StringBuilder| {
+    let mut write = |row: usize, out: &mut Vec<u8>| {
         text.clear();
         for index in 0..values.values.len() {
             if values.write(index, row, &mut text)? {

@@ -147,7 +147,7 @@ fn replace(call: &Call) -> Result<ArrayRef> {
                 let (found, _) = found?;
                 put(out, &text[rest..found.start]);
                 put(out, new);
-                size::check(out.values_slice().len())?;
+                size::check(out.len())?;
                 rest = found.end;
             }
             put(out, &text[rest..]);

@@ -2,14 +2,12 @@
 
 use std::collections::{HashMap, HashSet};
 
-use arrow::array::{ArrayRef, StringBuilder};
+use arrow::array::ArrayRef;
 use arrow::datatypes::{DataType, Int32Type, Int64Type};
 use datafusion_common::{Result, exec_err, plan_err};
 use weir_dataflow::types::LogicalType;
 
-use super::call::{
-    Call, Text, booleans, numbers, put, put_char, reserve, substrings, texts, try_texts,
-};
+use super::call::{Call, Text, booleans, numbers, put, put_char, substrings, texts, try_texts};
 use super::function::Function;
 use super::params::{Argument, Param, Returns};
 use super::parsed::Parsed;
@@ -207,9 +205,9 @@ fn pad(call: &Call, before: bool) -> Result<ArrayRef> {
     })
 }
 
-fn put_copies(out: &mut StringBuilder, text: &str, copies: usize) -> Result<()> {
+fn put_copies(out: &mut Vec<u8>, text: &str, copies: usize) -> Result<()> {
     const FEW: usize = 16;
-    reserve(out, text.len().saturating_mul(copies))?;
+    crate::size::check(out.len().saturating_add(text.len().saturating_mul(copies)))?;
     match (copies, text.as_bytes()) {
         (0..=FEW, [byte]) => (0..copies).for_each(|_| put_char(out, char::from(*byte))),
         (0..=FEW, _) => (0..copies).for_each(|_| put(out, text)),
@@ -248,7 +246,7 @@ fn replace(call: &Call) -> Result<ArrayRef> {
             put(out, &text[rest..at]);
             put(out, new);
             rest = at + old.len();
-            out.values_slice().len() <= room
+            out.len() <= room
         };
         // The search stops at the size limit, which `texts` then reports.
         text.match_indices(old).all(|(at, _)| found(at));

@@ -4,7 +4,7 @@ use arrow::array::ArrayRef;
 use datafusion_common::{Result, exec_err};
 use memchr::{memchr, memchr2, memrchr};
 
-use super::call::{Call, byte_texts};
+use super::call::{Call, texts, try_texts};
 use super::function::Function;
 use super::params::Param;
 use super::parsed::Parsed;
@@ -120,7 +120,7 @@ fn part(name: &str, has_key: bool) -> Result<Part> {
 fn parse_url(call: &Call) -> Result<ArrayRef> {
     let (urls, keys) = (call.text(0)?, call.optional_text(2)?);
     let parts = Parsed::text(call.text(1)?, |name| part(name, keys.is_some()))?;
-    byte_texts(call.rows, |row, out| {
+    try_texts(call.rows, |row, out| {
         let url = Url::parse(urls.get(row)?)?;
         parts.with(row, |part| {
             let found = match keys {
@@ -136,7 +136,7 @@ fn parse_url(call: &Call) -> Result<ArrayRef> {
 /// As for a form: a blank is a plus.
 fn encode(call: &Call) -> Result<ArrayRef> {
     let text = call.text(0)?;
-    byte_texts(call.rows, |row, out| {
+    texts(call.rows, |row, out| {
         for byte in text.get(row)?.bytes() {
             match byte {
                 b' ' => out.push(b'+'),
@@ -148,13 +148,13 @@ fn encode(call: &Call) -> Result<ArrayRef> {
                 }
             }
         }
-        Some(Ok(()))
+        Some(())
     })
 }
 
 fn decode(call: &Call) -> Result<ArrayRef> {
     let text = call.text(0)?;
-    byte_texts(call.rows, |row, out| {
+    texts(call.rows, |row, out| {
         let (start, mut rest) = (out.len(), text.get(row)?.as_bytes());
         while let Some(at) = memchr2(b'%', b'+', rest) {
             let digit = |place: usize| char::from(*rest.get(at + place)?).to_digit(16);
@@ -167,7 +167,7 @@ fn decode(call: &Call) -> Result<ArrayRef> {
             rest = &rest[at + length..];
         }
         out.extend_from_slice(rest);
-        str::from_utf8(&out[start..]).ok().map(|_| Ok(()))
+        str::from_utf8(&out[start..]).ok().map(drop)
     })
 }
 

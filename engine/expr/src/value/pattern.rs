@@ -128,16 +128,6 @@ impl Pattern {
         granule(&self.items)
     }
 
-    /// The length of a typical text, for sizing buffers.
-    pub fn usual_length(&self) -> usize {
-        let length = |item: &Item| match item {
-            Item::Literal(text) => text.len(),
-            Item::Field(_, count) => *count,
-            Item::Optional(items) => items.len(),
-        };
-        self.items.iter().map(length).sum::<usize>().min(64)
-    }
-
     /// Writes a point.
     pub fn write(&self, out: &mut impl Write, point: Point) {
         write(&self.items, out, point, None);
