@@ -67,7 +67,9 @@ pub fn exact_rounds(earlier: &[&JobGraph], new: &JobGraph) -> Option<[JobGraph; 
     let graph = |round| {
         backfill
             .graph(round, round == 2, &checkpoint(old), history.ledger.clone())
-            .unwrap()
+            .ok()
     };
-    (backfill.verdict().kind() == Verdict::Exact).then(|| [1, 2].map(graph))
+    (backfill.verdict().kind() == Verdict::Exact).then_some(())?;
+    // The checkpoint has no watermarks, which an append-only sink of windows needs.
+    Some([graph(1)?, graph(2)?])
 }

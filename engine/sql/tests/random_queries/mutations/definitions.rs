@@ -168,7 +168,9 @@ pub fn rename_alias(script: &mut Script, random: &mut SmallRng) -> Option<()> {
         });
     });
     let tables = script.table_definitions();
-    names.retain(|name| !mentions(&tables, name));
+    // The fields of a type are no aliases.
+    let queries = script.queries();
+    names.retain(|name| !mentions(&tables, name) && !queries.contains(&format!("`{name}` ")));
     let name = names.choose(random)?;
     rename(script, name, &format!("{name}_renamed"))
 }
@@ -201,7 +203,10 @@ pub fn change_sink_key(script: &mut Script, random: &mut SmallRng) -> Option<()>
 }
 
 pub fn change_conflict_clause(script: &mut Script, random: &mut SmallRng) -> Option<()> {
-    let clauses = ["", " ON CONFLICT DO NOTHING", " ON CONFLICT DO DEDUPLICATE"];
-    let clause = clauses.choose(random)?;
+    let clause = match script.sink.on_conflict {
+        "" if random.random_bool(0.8) => " ON CONFLICT DO NOTHING",
+        "" => " ON CONFLICT DO DEDUPLICATE",
+        _ => "",
+    };
     (!script.sink.key.is_empty()).then(|| script.sink.on_conflict = clause)
 }

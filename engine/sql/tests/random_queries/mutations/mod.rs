@@ -61,14 +61,14 @@ struct Case<'a> {
     failures: Vec<String>,
 }
 
-/// A first version, and an input that it can read.
+/// A first version, and an input of which it makes some rows.
 fn first_version(seed: u64, random: &mut SmallRng) -> Option<(Version, Vec<Record>)> {
     let (mut script, samples) = corpus::random_case(random)?;
     // A key that names no column is replaced by that of the query.
     script
         .sink
         .key
-        .extend(random.random_bool(0.65).then(String::new));
+        .extend(random.random_bool(0.6).then(String::new));
     let is_small = |version: &Version| version.operators().count() <= OPERATORS_MAX;
     let mut version = script.plan(SinkColumns::OfQuery).filter(is_small)?;
     for _ in 0..random.random_range(0..5) {
@@ -76,15 +76,17 @@ fn first_version(seed: u64, random: &mut SmallRng) -> Option<(Version, Vec<Recor
             version = Some(grown.version).filter(is_small).unwrap_or(version);
         }
     }
+    // Almost every edit is exact for a sink that keeps its rows.
+    if version.script.sink.key.is_empty() && !version.is_updating() && random.random_bool(0.6) {
+        return None;
+    }
     let records = [0.35, 0.35, 0.1, 0.0]
         .into_iter()
         .find_map(|share_of_edges| {
             let records = random_records(&version.script, &samples, share_of_edges, random);
             let alone = History::of(&version).trial(seed);
-            alone
-                .reference(&records, Schedule::usual(seed))
-                .ok()
-                .map(|_| records)
+            let outcome = alone.reference(&records, Schedule::usual(seed)).ok()?;
+            (!outcome.contents.is_empty()).then_some(records)
         })?;
     Some((version, records))
 }

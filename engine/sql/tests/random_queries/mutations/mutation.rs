@@ -52,7 +52,7 @@ const MUTATIONS: &[(&str, [u32; 2], Effect, Target)] = {
         ("change the sink key",       [6, 1],  OfSink,       Whole(definitions::change_sink_key)),
         ("change ON CONFLICT",        [2, 3],  OfSink,       Whole(definitions::change_conflict_clause)),
         ("change a setting",          [2, 2],  Unknown,      Whole(definitions::change_setting)),
-        ("change a format option",    [5, 2],  Unknown,      Whole(definitions::change_format_option)),
+        ("change a format option",    [14, 2], Unknown,      Whole(definitions::change_format_option)),
         ("remove a source key",       [0, 1],  Unknown,      Whole(definitions::remove_source_key)),
         ("change a source type",      [8, 20], Unknown,      Whole(definitions::change_source_type)),
         ("read another field",        [0, 4],  Unknown,      Whole(definitions::read_other_field)),

@@ -139,7 +139,7 @@ impl Trial<'_> {
         })
     }
 
-    fn examine(&self, records: &[Record]) -> Result<Finding, Failure> {
+    fn examine(&self, records: &[Record], controls: u64) -> Result<Finding, Failure> {
         let schedule = Schedule::usual(self.seed);
         let is_of_rows = |stop: &Stop| matches!(stop.error, Error::Data(_) | Error::Expression(_));
         let actual = match self.run(&self.legs, records, schedule) {
@@ -179,7 +179,7 @@ impl Trial<'_> {
             let other = self.reference(records, Schedule::random(self.seed.wrapping_add(control)));
             other.is_ok_and(|other| other == expected)
         };
-        if (1..=CONTROLS).all(agrees) {
+        if (1..=controls).all(agrees) {
             Err(failure)
         } else {
             Ok(Finding::Undetermined)
@@ -196,17 +196,18 @@ impl Trial<'_> {
                 && (record.part < DELETIONS || self.can_be_emptied())
         };
         let mut records = Vec::from_iter(records.iter().filter(is_read).cloned());
-        let examine = |records: &[Record]| {
-            catch_unwind(AssertUnwindSafe(|| self.examine(records))).unwrap_or(Err(Failure::Panic))
+        let examine = |records: &[Record], controls| {
+            catch_unwind(AssertUnwindSafe(|| self.examine(records, controls)))
+                .unwrap_or(Err(Failure::Panic))
         };
-        let mut failure = match examine(&records) {
+        let mut failure = match examine(&records, CONTROLS) {
             Ok(finding) => return Ok(finding),
             Err(failure) => failure,
         };
         for life in BTreeSet::from_iter(records.iter().map(|record| record.life)) {
             let fewer =
                 Vec::from_iter(records.iter().filter(|record| record.life != life).cloned());
-            if let Err(other) = examine(&fewer) {
+            if let Err(other) = examine(&fewer, 0) {
                 (records, failure) = (fewer, other);
             }
         }
