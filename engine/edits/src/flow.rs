@@ -90,6 +90,11 @@ impl<'a> Flow<'a> {
         self.nodes[index].operator
     }
 
+    /// The operators that read the output of one.
+    pub fn consumers(&self, index: usize) -> &[usize] {
+        &self.nodes[index].consumers
+    }
+
     /// Whether an operator emits updates or deletions.
     pub fn is_updating(&self, index: usize) -> bool {
         self.nodes[index].is_updating

@@ -16,8 +16,8 @@ use crate::change::WAY_TO_DROP;
 use crate::fate::{Fate, Verdict};
 
 /// Prepares a hosted job for a restore: vertices whose program has set no max parallelism take that
-/// of their keyed state, and checkpoint IDs continue. Must precede [`crate::fit`].
-pub fn adopt(graph: &mut v1::JobGraph, manifest: &v1::Manifest) {
+/// of their keyed state, and checkpoint IDs continue.
+pub(crate) fn adopt(graph: &mut v1::JobGraph, manifest: &v1::Manifest) {
     if graph.is_mixed()
         && let Some(java) = &mut graph.java
     {

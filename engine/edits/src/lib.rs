@@ -5,6 +5,7 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
+mod adopt;
 pub mod backfill;
 mod change;
 mod checkpoint;
@@ -34,6 +35,7 @@ mod template;
 mod upgrade;
 mod wording;
 
+pub use adopt::adopt;
 pub use describe::{describe, describe_state};
 pub use fate::{Fate, Verdict};
 pub use fates::fates;
@@ -41,7 +43,6 @@ pub use fit::{
     Edit, REPLAY_UID_PREFIX, differs_only_in_parameters, fit, involves_hosted_operators, judge,
     needs_earlier_batch_plan,
 };
-pub use hosted::adopt;
 pub use location::{
     identified_data, is_identified, is_same_table, shared_destination, source_origin,
 };
