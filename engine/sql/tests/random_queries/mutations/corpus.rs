@@ -15,7 +15,7 @@ use super::script::{CHANGES, EVENTS, Script, Sink, table_options};
 use super::syntax::mentions;
 
 /// Longer queries are slow to plan, and most of their text repeats.
-const LONGEST_QUERY: usize = 800;
+const LONGEST_QUERY: usize = 600;
 
 /// The values that a case's rows have, as JSON, by the name of their column or field.
 pub type Samples = BTreeMap<String, Vec<String>>;
@@ -138,6 +138,18 @@ pub fn random_case(random: &mut SmallRng) -> Option<(Script, Samples)> {
             None if random.random_bool(share_of_changes) => CHANGES,
             None => EVENTS,
         };
+        // Wide tables are slow to plan. A script that needs another column is left out.
+        let mut places = 0..;
+        let is_needed = |name: &str| {
+            mentions(&queries, name)
+                || table
+                    .watermark
+                    .as_ref()
+                    .is_some_and(|time| time.column.value == name)
+        };
+        table
+            .columns
+            .retain(|column| places.next() < Some(5) || is_needed(&column.name.value));
         table.options = table_options(&name(table), format);
         if format == CHANGES && table.primary_key.is_empty() && random.random_bool(0.2) {
             table.primary_key = vec![Ident::clone(&table.columns.first()?.name)];

@@ -19,6 +19,8 @@ pub struct Destination {
     without_key: Counts,
     /// The first deletion without a key that matches no written row.
     pub unmatched: Option<Written>,
+    /// A real sink would have failed, because a key or a NOT NULL column was NULL.
+    pub has_forbidden_null: bool,
 }
 
 pub fn projected<'a>(row: &Written, columns: impl IntoIterator<Item = &'a String>) -> Written {
@@ -51,6 +53,13 @@ impl Destination {
         for (kind, row) in changes {
             let cells = names.iter().cloned().zip(row);
             let row = Written::from_iter(cells.filter(|(_, value)| *value != Value::Null));
+            let mut required = version
+                .script
+                .sink
+                .columns
+                .iter()
+                .filter(|(name, field)| !field.nullable || key.contains(name));
+            self.has_forbidden_null |= required.any(|(name, _)| !row.contains_key(name));
             if key.is_empty() {
                 let count = self.without_key.entry(row.clone()).or_default();
                 *count += if kind.is_retraction() { -1 } else { 1 };

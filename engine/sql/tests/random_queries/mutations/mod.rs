@@ -44,8 +44,9 @@ const EDITS: usize = 25;
 /// Bounds the search for a script that plans.
 const ATTEMPTS: usize = 10;
 
-/// Of a first version. The time of an edit grows with them.
+/// Of a first version. The time of an edit grows with both.
 const OPERATORS_MAX: usize = 12;
+const COLUMNS_MAX: usize = 8;
 
 const PERMISSIONS: [&str; 3] = ["sources", "expressions", "filters"];
 
@@ -69,7 +70,10 @@ fn first_version(seed: u64, random: &mut SmallRng) -> Option<(Version, Vec<Recor
         .sink
         .key
         .extend(random.random_bool(0.6).then(String::new));
-    let is_small = |version: &Version| version.operators().count() <= OPERATORS_MAX;
+    let is_small = |version: &Version| {
+        version.operators().count() <= OPERATORS_MAX
+            && version.script.sink.columns.len() <= COLUMNS_MAX
+    };
     let mut version = script.plan(SinkColumns::OfQuery).filter(is_small)?;
     for _ in 0..random.random_range(0..5) {
         if let Some(grown) = (0..ATTEMPTS).find_map(|_| mutant(&version, Purpose::Growth, random)) {

@@ -84,6 +84,7 @@ pub struct Outcome {
     /// The contents after [`DELETIONS`].
     pub remains: Counts,
     pub unmatched: Option<Written>,
+    pub has_forbidden_null: bool,
 }
 
 #[derive(Debug)]
@@ -165,6 +166,7 @@ impl Run<'_> {
         }
         outcome.recent = difference(&outcome.contents, &at_cut);
         outcome.unmatched = destination.unmatched;
+        outcome.has_forbidden_null = destination.has_forbidden_null;
         Ok(outcome)
     }
 

@@ -366,6 +366,12 @@ impl Version {
         properties.any(|sink| sink.changelog_mode() == v1::ChangelogMode::Updating)
     }
 
+    pub fn reads_clock(&self) -> bool {
+        self.operators()
+            .filter_map(|operator| operator.properties.as_ref())
+            .any(|properties| properties.reads_clock)
+    }
+
     /// The sink's columns in the order of its rows.
     pub fn written_columns(&self) -> Vec<String> {
         let sink = &self.script.sink;

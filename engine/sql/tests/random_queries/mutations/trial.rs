@@ -148,6 +148,9 @@ impl Trial<'_> {
                 return Err(Failure::Start(stop.error));
             }
             _ if self.promise == Promise::Start => return Ok(Finding::Holds),
+            _ if self.legs.iter().any(|leg| leg.version.reads_clock()) => {
+                return Ok(Finding::Undetermined);
+            }
             // An aggregate that has missed rows can overflow, or be a divisor of 0.
             Err(stop) if self.promise != Promise::Exact && is_of_rows(&stop) => {
                 return Ok(Finding::InputFails);
@@ -158,6 +161,10 @@ impl Trial<'_> {
             return Ok(Finding::InputFails);
         };
         let failure = match actual {
+            // A replay enforces the constraints of its sink.
+            Err(stop) if expected.has_forbidden_null && is_of_rows(&stop) => {
+                return Ok(Finding::InputFails);
+            }
             Err(stop) => Some(Failure::Job(stop.error)),
             Ok(Outcome {
                 unmatched: Some(row),
