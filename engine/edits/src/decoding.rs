@@ -1,9 +1,9 @@
 //! Compares how two versions of a table make columns of their records. The name of a column alone does not say what it holds.
 
 use std::cmp::Ordering;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use arrow::datatypes::{DataType, Field};
+use arrow::datatypes::{DataType, Field, Schema};
 use weir_connectors_api::ConnectorRegistry;
 use weir_dataflow::Result;
 use weir_dataflow::types::{LogicalType, METADATA_KEY};
@@ -227,11 +227,32 @@ pub(crate) fn compare(
             doubt: comparison.column(name).or(nulls),
         })
     };
+    let skipped = (is_lenient && required(&before) != required(&read)).then(|| {
+        let table = &new.table;
+        let reason =
+            format!("table '{table}' skips other records, because it reads other NOT NULL values");
+        Doubt::new(Cause::Values, reason)
+    });
     let fields = read.fields().iter();
     Ok(Decoding {
-        records: comparison.records(),
+        records: comparison.records().or(skipped),
         columns: Vec::from_iter(fields.map(|field| column(field).unwrap_or_default())),
     })
+}
+
+/// The columns that are or contain NOT NULL values, and the types of the latter.
+pub(crate) fn required(read: &Schema) -> BTreeSet<(&String, bool, String)> {
+    let columns = read.fields().iter().map(|field| {
+        let nested = Some(sql_type(field)).filter(|text| text.contains("NOT NULL"));
+        (
+            field.name(),
+            field.is_nullable(),
+            nested.unwrap_or_default(),
+        )
+    });
+    columns
+        .filter(|(_, is_nullable, nested)| !is_nullable || !nested.is_empty())
+        .collect()
 }
 
 /// The entries of a table in a snapshot and in the job.

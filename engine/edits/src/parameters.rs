@@ -18,6 +18,7 @@ use weir_dataflow::Result;
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
 
+use crate::decoding;
 use crate::definition::{Definition, digest};
 use crate::flow::Flow;
 use crate::functions::held;
@@ -143,6 +144,11 @@ fn fallible_input(stage: &Stage<'_>) -> u128 {
     let computed = stage
         .feeds()
         .flat_map(|(_, feed)| feed.columns.iter().chain(feed.selectors()));
+    let required = Vec::from_iter(
+        sources
+            .clone()
+            .map(|input| decoding::required(&input.schema)),
+    );
     let values = sources.flat_map(|input| &input.columns).chain(computed);
-    digest(&BTreeSet::from_iter(values.map(Definition::exact)))
+    digest(&(BTreeSet::from_iter(values.map(Definition::exact)), required))
 }

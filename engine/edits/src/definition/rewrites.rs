@@ -176,13 +176,13 @@ pub(crate) fn field(row: &Definition, name: &str, data_type: Option<LogicalType>
     })
 }
 
-/// Whether integers wrap around is left to the comparison of settings.
+/// Whether arithmetic wraps around is left to the comparison of settings.
 pub(super) fn function(
     name: &str,
     mut operands: Vec<Definition>,
     data_type: Option<LogicalType>,
 ) -> Definition {
-    let name = without_wrapping(name);
+    let (is_wrapping, name) = (without_wrapping(name) != name, without_wrapping(name));
     let infix = |symbol: &str| format!("({})", joined(&operands, symbol));
     let text = match name {
         "__plus" => infix(" + "),
@@ -207,7 +207,7 @@ pub(super) fn function(
             _ => name,
         },
         (_, [_, _, _, ..]) if is_cast(name) || ["__try_cast", "__legacy_cast"].contains(&name) => {
-            return cast(name, operands, data_type);
+            return cast(name, is_wrapping, operands, data_type);
         }
         (_, [_, ..]) if is_annotation(name) || name == SIZED => {
             return wrapped(Op::Annotation(name.to_owned()), operands, data_type);
@@ -217,8 +217,14 @@ pub(super) fn function(
     Definition::new(Op::Call(normal.to_owned()), operands, data_type, &text)
 }
 
-/// The operands are the value, the names of both types, and perhaps a time zone. TRY_CAST is a guard of CAST.
-fn cast(name: &str, mut operands: Vec<Definition>, to: Option<LogicalType>) -> Definition {
+/// The operands are the value, the names of both types, and perhaps a time zone. TRY_CAST is a guard of CAST, and a
+/// cast that wraps around is another one.
+fn cast(
+    name: &str,
+    is_wrapping: bool,
+    mut operands: Vec<Definition>,
+    to: Option<LogicalType>,
+) -> Definition {
     let from = operands[0].data_type();
     let is_number = from.is_some_and(is_numeric) && to.as_ref().is_some_and(is_numeric);
     if is_number && (is_lossless(from, to.as_ref()) || to.as_ref().is_some_and(is_float)) {
@@ -233,6 +239,10 @@ fn cast(name: &str, mut operands: Vec<Definition>, to: Option<LogicalType>) -> D
         cast.past = Past::Null;
     }
     match name {
+        _ if is_wrapping => {
+            let fallback = Definition::own("WRAP", Vec::new(), Vec::new());
+            wrapped(Op::Guard, vec![cast, fallback], to)
+        }
         "__cast" => cast,
         "__try_cast" => wrapped(Op::Guard, vec![cast], to),
         _ => wrapped(Op::Annotation(name.to_owned()), vec![cast], to),
