@@ -120,6 +120,13 @@ pub fn mutant(old: &Version, purpose: Purpose, random: &mut SmallRng) -> Option<
     {
         effect = Effect::Unknown;
     }
+    // After a reordering, the planner may keep an unused column, which then is new to the state.
+    if effect == Effect::Harmless
+        && version.script.settings == old.script.settings
+        && version.exchanged_columns() != old.exchanged_columns()
+    {
+        effect = Effect::KeepsResults;
+    }
     Some(Mutant {
         version,
         mutations: names.join(", "),

@@ -7,6 +7,7 @@ use rand::RngExt;
 use rand::rngs::SmallRng;
 use sqlparser::ast::{Expr, Ident, ObjectName, Query};
 use weir_common::problem::Problem;
+use weir_dataflow::schema::decode_schema;
 use weir_dataflow::types::LogicalField;
 use weir_proto::v1::{self, operator::Kind};
 use weir_sql::statement::{ColumnDefinitionKind, CreateTable, CreateView};
@@ -364,6 +365,16 @@ impl Version {
             .filter(|operator| matches!(operator.kind, Some(Kind::Sink(_))));
         let mut properties = sinks.filter_map(|sink| sink.properties.as_ref());
         properties.any(|sink| sink.changelog_mode() == v1::ChangelogMode::Updating)
+    }
+
+    /// The number of columns that its vertices send to each other.
+    pub fn exchanged_columns(&self) -> usize {
+        let schemas = self
+            .graph
+            .edges
+            .iter()
+            .map(|edge| decode_schema(&edge.schema).unwrap());
+        schemas.map(|schema| schema.fields().len()).sum()
     }
 
     pub fn reads_clock(&self) -> bool {
