@@ -409,7 +409,7 @@ impl Region {
         self.given_up.fetch_max(checkpoint.0, Ordering::AcqRel);
     }
 
-    fn has_given_up(&self, checkpoint: CheckpointId) -> bool {
+    pub fn has_given_up(&self, checkpoint: CheckpointId) -> bool {
         checkpoint.0 <= self.given_up.load(Ordering::Acquire)
     }
 
