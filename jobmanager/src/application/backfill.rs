@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use weir_application::reconcile::{Outcome, Round};
+use weir_application::reconcile::{Outcome, RecordExt as _, Round};
 use weir_planning::backfill::{self, previous_version, was_interrupted};
 use weir_proto::v1;
 
