@@ -105,7 +105,6 @@ pub fn open(reader: OptionReader<'_>, spec: &v1::Sink, context: SinkContext) -> 
     encoder.keeps_rows = oversized.is_some();
     let sender = Sender {
         shared: Arc::clone(&shared),
-        topic: shared.options.topics.single().map(Into::into),
         transactions: committer.as_ref().map(|it| Arc::clone(&it.transactions)),
         schemas: format.schemas(&runtime),
         subtask: context.info.subtask,
@@ -117,7 +116,6 @@ pub fn open(reader: OptionReader<'_>, spec: &v1::Sink, context: SinkContext) -> 
         targets: Vec::new(),
         round: None,
         sent_at: None,
-        is_unconfirmed: false,
         round_size: RoundSize::new(half_bytes.clamp(BATCH_BYTES, ROUND_BYTES)),
     };
     let mut sink = KafkaSink {

@@ -63,8 +63,6 @@ pub struct Sender {
     pub transactions: Option<Arc<Transactions>>,
     pub schemas: Schemas,
     pub subtask: u32,
-    /// The table's topic, if it has only one.
-    pub topic: Option<Arc<str>>,
     pub established: Established,
     /// Emptied records go back to the slot's thread.
     pub spares: Channel<Box<Records>>,
@@ -78,8 +76,6 @@ pub struct Sender {
     pub round: Option<usize>,
     /// When the previous round was sent.
     pub sent_at: Option<Instant>,
-    /// The previous round was offered, and nobody has waited for it.
-    pub is_unconfirmed: bool,
     pub round_size: RoundSize,
 }
 
@@ -153,14 +149,11 @@ impl Sender {
         let Some(producer) = self.producer.as_ref().filter(is_prepared) else {
             return Ok(Offer::Blocks);
         };
+        // A failed record keeps the producer from becoming idle.
         let linger = self.linger();
         if !linger.is_zero() || !producer.is_idle() {
             let waited = self.sent_at.map(|at| at.elapsed()).unwrap_or_default();
             return Ok(Offer::RetryIn(linger.max(waited / 2).clamp(RETRY, REST)));
-        }
-        // A failed record would have left an event.
-        if std::mem::replace(&mut self.is_unconfirmed, true) {
-            self.established.confirm();
         }
         self.classified(|sender| sender.assign(records).and_then(|()| sender.queue(records)))?;
         self.end_round();
@@ -185,9 +178,10 @@ impl Sender {
             }
             Command::Poll => self.flush()?,
             Command::Write(mut records) => {
-                if self.is_unconfirmed {
+                if self.round.is_none() {
                     self.flush()?;
                 }
+                // Queued commands join the round. It ends when the queue is empty or a batch is full.
                 self.assign(&records)?;
                 self.pause_and_queue(&records)?;
                 records.clear();
@@ -209,8 +203,10 @@ impl Sender {
                 let _ = reply.send(committables);
             }
         }
-        // Queued commands join the round. It ends when the queue is empty or a batch is full.
-        self.poll_idle_producers();
+        // Producers that do not write must renew their tokens too.
+        if let Some(transactions) = &self.transactions {
+            transactions.pool.lock().iter().for_each(Producer::poll);
+        }
         Ok(())
     }
 
@@ -221,7 +217,7 @@ impl Sender {
         {
             self.producer = Some(transactions.begin()?);
         }
-        let own = self.topic.clone();
+        let own: Option<Arc<str>> = self.shared.options.topics.single().map(Into::into);
         let mut last: Option<(&Arc<str>, usize)> = None;
         for index in 0..records.len() {
             let Some(topic) = records.topic(index).or(own.as_ref()) else {
@@ -322,16 +318,6 @@ impl Sender {
         Ok(())
     }
 
-    fn poll_idle_producers(&self) {
-        // Producers that do not write must renew their tokens too.
-        if let (None, Some(producer)) = (self.round, &self.producer) {
-            producer.poll();
-        }
-        if let Some(transactions) = &self.transactions {
-            transactions.pool.lock().iter().for_each(Producer::poll);
-        }
-    }
-
     fn end_round(&mut self) {
         if self.round.take().is_some() {
             self.sent_at = Some(Instant::now());
@@ -344,11 +330,15 @@ impl Sender {
         }
     }
 
-    /// Ends the round, and returns when the brokers have all records.
+    /// Ends the round, and returns when the brokers have all records, including offered ones. Serves the producer's events.
     fn flush(&mut self) -> Result<()> {
-        let has_records = std::mem::take(&mut self.is_unconfirmed) || self.round.is_some();
+        let has_round = self.round.is_some();
         self.end_round();
-        let Some(producer) = self.producer.as_mut().filter(|_| has_records) else {
+        let Some(producer) = self
+            .producer
+            .as_mut()
+            .filter(|producer| has_round || !producer.is_idle())
+        else {
             return Ok(());
         };
         if let Some(rejected) = producer.flush()? {
@@ -359,7 +349,9 @@ impl Sender {
             let error = KafkaError::MessageProduction(rejected.code);
             return Err(explained.unwrap_or_else(|| producer.failed(&rejected.topic, &error)));
         }
-        self.established.confirm();
+        if has_round {
+            self.established.confirm();
+        }
         for target in &mut self.targets {
             // Nothing is in flight now, so records of a key that moves stay in order of time.
             if target.counted.elapsed() >= METADATA_AGE {

@@ -102,7 +102,7 @@ fn small_passes_need_no_thread() {
         pass(&mut sink, first..first + 10);
         // Only a starved test exceeds the slot's patience, or makes it look for events.
         if sink.tended_at.elapsed() < PATIENCE {
-            assert!(sink.worker.is_none() && sink.sender.lock().is_unconfirmed);
+            assert!(sink.worker.is_none());
         }
     }
     assert_written(&brokers, 101);
