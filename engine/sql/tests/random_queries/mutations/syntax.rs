@@ -6,8 +6,8 @@ use std::fmt::Display;
 use std::ops::ControlFlow::{self, Continue};
 
 use sqlparser::ast::{
-    Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, ObjectName, Query, Select,
-    SelectItem, SetExpr, TableFactor, VisitMut, VisitorMut, WindowType, visit_expressions_mut,
+    Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, ObjectName, Query,
+    Select, SelectItem, SetExpr, TableFactor, VisitMut, VisitorMut, WindowType,
 };
 use weir_sql::{Statement, parse_script};
 
@@ -38,117 +38,131 @@ pub fn list(items: impl IntoIterator<Item = impl Display>) -> String {
     Vec::from_iter(items.into_iter().map(|item| item.to_string())).join(", ")
 }
 
-/// Restores the Flink syntax for which the parser uses other nodes.
-struct FlinkSyntax;
+enum Node<'a> {
+    /// With the number of queries around it.
+    Expr(&'a mut Expr, usize),
+    Factor(&'a mut TableFactor),
+    Select(&'a mut Select),
+    Query(&'a mut Query),
+}
 
-impl VisitorMut for FlinkSyntax {
+/// The only visitor, because each one adds seconds to the build.
+struct Walk<'a> {
+    depth: usize,
+    visit: &'a mut dyn FnMut(Node<'_>),
+}
+
+impl VisitorMut for Walk<'_> {
     type Break = ();
 
-    fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
-        let Expr::Function(call) = expr else {
-            return Continue(());
-        };
-        let FunctionArguments::List(arguments) = &call.args else {
-            return Continue(());
-        };
-        let (name, arguments) = (call.name.to_string().to_uppercase(), list(&arguments.args));
-        let keyword = if arguments.starts_with('(') {
-            ""
-        } else {
-            "TABLE "
-        };
-        *expr = raw(match (name.as_str(), &call.over) {
-            ("MAP", _) => format!("MAP[{arguments}]"),
-            ("TABLE", Some(WindowType::WindowSpec(over))) => {
-                format!(
-                    "{keyword}{arguments} PARTITION BY ({})",
-                    list(&over.partition_by)
-                )
-            }
-            ("TABLE", _) => format!("{keyword}{arguments}"),
-            _ => return Continue(()),
-        });
+    fn pre_visit_query(&mut self, _: &mut Query) -> ControlFlow<()> {
+        self.depth += 1;
+        Continue(())
+    }
+
+    fn post_visit_query(&mut self, query: &mut Query) -> ControlFlow<()> {
+        self.depth -= 1;
+        (self.visit)(Node::Query(query));
+        Continue(())
+    }
+
+    fn post_visit_select(&mut self, select: &mut Select) -> ControlFlow<()> {
+        (self.visit)(Node::Select(select));
         Continue(())
     }
 
     fn post_visit_table_factor(&mut self, factor: &mut TableFactor) -> ControlFlow<()> {
-        if let TableFactor::Table { name, version, .. } = factor
-            && let Some(version) = version.take()
-        {
-            *name = ObjectName::from(Ident::new(format!("{name} {version}")));
-        }
+        (self.visit)(Node::Factor(factor));
+        Continue(())
+    }
+
+    fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
+        (self.visit)(Node::Expr(expr, self.depth));
         Continue(())
     }
 }
 
-/// Some forms, such as hints and the clauses of JSON functions, give a text that does not parse.
-pub fn print<T: VisitMut + Display + Clone>(node: &T) -> String {
-    let mut node = node.clone();
-    let _ = node.visit(&mut FlinkSyntax);
-    node.to_string()
+/// Children come before their parents.
+#[allow(clippy::disallowed_methods)]
+fn walk(tree: &mut impl VisitMut, visit: &mut dyn FnMut(Node<'_>)) {
+    let _ = tree.visit(&mut Walk { depth: 0, visit });
 }
 
-/// Children come before their parents.
-pub fn each_expr(node: &mut impl VisitMut, visit: &mut dyn FnMut(&mut Expr)) {
-    let _ = visit_expressions_mut(node, |expr| {
-        visit(expr);
-        ControlFlow::<()>::Continue(())
+/// The Flink syntax that the parser represents by this call, if any.
+fn special_form(call: &Function) -> Option<String> {
+    let name = call.name.to_string().to_uppercase();
+    let (FunctionArguments::List(arguments), "MAP" | "TABLE") = (&call.args, name.as_str()) else {
+        return None;
+    };
+    let arguments = list(&arguments.args);
+    let keyword = if arguments.starts_with('(') {
+        ""
+    } else {
+        "TABLE "
+    };
+    Some(match &call.over {
+        _ if name == "MAP" => format!("MAP[{arguments}]"),
+        Some(WindowType::WindowSpec(over)) => format!(
+            "{keyword}{arguments} PARTITION BY ({})",
+            list(&over.partition_by)
+        ),
+        _ => format!("{keyword}{arguments}"),
+    })
+}
+
+/// Some forms, such as hints and the clauses of JSON functions, give a text that does not parse.
+pub fn print<T: VisitMut + Display + Clone>(tree: &T) -> String {
+    let mut tree = tree.clone();
+    walk(&mut tree, &mut |node| match node {
+        Node::Expr(expr, _) => {
+            if let Expr::Function(call) = expr
+                && let Some(text) = special_form(call)
+            {
+                *expr = raw(text);
+            }
+        }
+        // sqlparser would print FOR SYSTEM_TIME after the alias.
+        Node::Factor(TableFactor::Table { name, version, .. }) => {
+            if let Some(version) = version.take() {
+                *name = ObjectName::from(Ident::new(format!("{name} {version}")));
+            }
+        }
+        _ => {}
+    });
+    tree.to_string()
+}
+
+pub fn each_expr(tree: &mut impl VisitMut, visit: &mut dyn FnMut(&mut Expr)) {
+    walk(tree, &mut |node| {
+        if let Node::Expr(expr, _) = node {
+            visit(expr);
+        }
     });
 }
 
 /// Like [`each_expr`], but leaves out subqueries.
-pub fn each_own_expr(node: &mut impl VisitMut, visit: &mut dyn FnMut(&mut Expr)) {
-    struct Own<'a> {
-        depth: usize,
-        visit: &'a mut dyn FnMut(&mut Expr),
-    }
-    impl VisitorMut for Own<'_> {
-        type Break = ();
-
-        fn pre_visit_query(&mut self, _: &mut Query) -> ControlFlow<()> {
-            self.depth += 1;
-            Continue(())
+pub fn each_own_expr(tree: &mut impl VisitMut, visit: &mut dyn FnMut(&mut Expr)) {
+    walk(tree, &mut |node| {
+        if let Node::Expr(expr, 0) = node {
+            visit(expr);
         }
-
-        fn post_visit_query(&mut self, _: &mut Query) -> ControlFlow<()> {
-            self.depth -= 1;
-            Continue(())
-        }
-
-        fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
-            if self.depth == 0 {
-                (self.visit)(expr);
-            }
-            Continue(())
-        }
-    }
-    let _ = node.visit(&mut Own { depth: 0, visit });
+    });
 }
 
 pub fn each_select(query: &mut Query, visit: &mut dyn FnMut(&mut Select)) {
-    struct Selects<'a>(&'a mut dyn FnMut(&mut Select));
-    impl VisitorMut for Selects<'_> {
-        type Break = ();
-
-        fn post_visit_select(&mut self, select: &mut Select) -> ControlFlow<()> {
-            self.0(select);
-            Continue(())
+    walk(query, &mut |node| {
+        if let Node::Select(select) = node {
+            visit(select);
         }
-    }
-    let _ = query.visit(&mut Selects(visit));
+    });
 }
 
 pub fn each_query(query: &mut Query, visit: &mut dyn FnMut(&mut Query)) {
-    struct Queries<'a>(&'a mut dyn FnMut(&mut Query));
-    impl VisitorMut for Queries<'_> {
-        type Break = ();
-
-        fn post_visit_query(&mut self, query: &mut Query) -> ControlFlow<()> {
-            self.0(query);
-            Continue(())
+    walk(query, &mut |node| {
+        if let Node::Query(query) = node {
+            visit(query);
         }
-    }
-    let _ = query.visit(&mut Queries(visit));
+    });
 }
 
 pub fn factors(select: &mut Select) -> Vec<&mut TableFactor> {
