@@ -19,7 +19,6 @@ pub enum GateEvent {
     Batch {
         /// 0, or 1 for the right side of a join.
         input: usize,
-        /// The rows.
         batch: Batch,
     },
     /// Event time of all channels that count has come to this.
@@ -39,7 +38,6 @@ pub enum GateEvent {
     },
     /// The barrier that overtakes has come on all channels.
     InFlight {
-        /// Of which checkpoint.
         checkpoint: CheckpointId,
         /// The rows that the barrier has overtaken.
         in_flight: InFlight,
@@ -204,9 +202,6 @@ impl Gate {
 
     /// Takes the next of the elements that a channel that is not blocked has held, and says whether it was a batch; `None`: there is none,
     /// so the queue's turn has come.
-    ///
-    /// # Errors
-    /// As [`Self::step`].
     pub fn step_held(
         &mut self,
         channel: usize,

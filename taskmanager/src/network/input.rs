@@ -19,7 +19,6 @@ const MERGED_BYTES: usize = 1 << 20;
 pub struct ChannelId {
     /// Input of the first operator that it feeds.
     pub input: usize,
-    /// Id of the edge.
     pub edge: u32,
     /// The producing subtask.
     pub source: u32,
@@ -28,9 +27,7 @@ pub struct ChannelId {
 /// An input channel that is not read yet.
 #[derive(Debug)]
 pub struct InputChannel {
-    /// Who is on the other end.
     pub id: ChannelId,
-    /// This end.
     pub receiver: ChannelReceiver,
 }
 
@@ -91,9 +88,6 @@ impl ChannelInput {
     }
 
     /// Takes the next element of a channel that may be read, the channels in turn. False: there is none.
-    ///
-    /// # Errors
-    /// If a channel breaks the protocol.
     pub fn step(&mut self, now_ms: i64, events: &mut Vec<GateEvent>) -> Result<bool> {
         if self.gate.step_restored(events) {
             return Ok(true);

@@ -283,15 +283,10 @@ pub struct Outputs {
 }
 
 impl Outputs {
-    /// Of these edges.
     pub fn new(edges: Vec<EdgeOutput>) -> Self {
         Self {
             edges,
-            tap: Arc::default(),
-            delays_watermarks: false,
-            problems: None,
-            rows: 0,
-            bytes: 0,
+            ..Self::default()
         }
     }
 

@@ -44,7 +44,6 @@ use crate::user_code::function::{FunctionAttempt, FunctionHost, FunctionOptions}
 /// The snapshot that an attempt starts from.
 pub struct Restore {
     pub manifest: v1::Manifest,
-    /// Where its files are.
     pub source: RestoreSource,
     /// The state that the operators of the new graph expect.
     pub wanted: Vec<v1::OperatorDescription>,
@@ -59,15 +58,12 @@ pub struct Site {
     pub subtasks: Vec<SubtaskId>,
     /// Where each subtask of the region reports the rows that it drops.
     pub row_problems: BTreeMap<SubtaskId, RowProblems>,
-    /// The job's options.
     pub options: Arc<BTreeMap<String, String>>,
     /// The snapshot to start from.
     pub restore: Option<Restore>,
     /// The subtasks that hand over their progress since that snapshot.
     pub predecessors: Option<Arc<Predecessors>>,
-    /// Where snapshots go.
     pub targets: Arc<SnapshotTargets>,
-    /// The region's folder.
     pub folder: PathBuf,
     /// The memory that all RocksDB databases of the process share.
     pub memory: Arc<StateMemory>,
@@ -81,9 +77,7 @@ pub struct Site {
     pub connector_bytes: usize,
     /// The pool that native operators borrow from.
     pub working_sets: Arc<weir_dataflow::MemoryPool>,
-    /// Wall clock.
     pub clock: Clock,
-    /// Access to object stores.
     pub s3: S3Config,
     /// The secrets and local paths that jobs may use.
     pub job_access: weir_connectors_api::JobAccess,
@@ -148,9 +142,6 @@ impl Site {
     }
 
     /// Restores the keyed state of a hosted operator instance. Blocks.
-    ///
-    /// # Errors
-    /// If the snapshot's files cannot be read.
     pub fn restore_state(
         &self,
         vertex: &v1::Vertex,
@@ -179,9 +170,6 @@ impl Site {
     }
 
     /// The part of [`Self::open`] that can run beside the predecessors: restores the state and connects the sinks. Blocks.
-    ///
-    /// # Errors
-    /// As for [`Self::open`].
     pub fn make(&self, subtask: SubtaskId, waker: &SlotWaker) -> Result<Opened> {
         let links = self.links(subtask, waker)?;
         Opened::default()
@@ -189,9 +177,6 @@ impl Site {
     }
 
     /// Opens the operators from [`Self::make`] with the lists that the predecessors have `handed` over, instead of the snapshot's. Blocks.
-    ///
-    /// # Errors
-    /// If an operator cannot be opened.
     pub fn take_over(
         &self,
         subtask: SubtaskId,

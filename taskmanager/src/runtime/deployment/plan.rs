@@ -21,7 +21,6 @@ use crate::runtime::subtask::alignment::AlignedSource;
 
 /// A deploy command, checked.
 pub struct Plan {
-    /// The whole job.
     pub graph: v1::JobGraph,
     /// The subtasks here, and the slot of each.
     pub slots: BTreeMap<SubtaskId, usize>,
@@ -29,7 +28,6 @@ pub struct Plan {
     pub wakers: BTreeMap<SubtaskId, SlotWaker>,
     /// Where all subtasks of the job run.
     pub places: Places,
-    /// The snapshot to begin with.
     pub restore: Option<v1::RestoreFrom>,
     /// The subtasks that hand over their progress since that snapshot.
     pub predecessors: Option<Arc<Predecessors>>,
@@ -105,9 +103,6 @@ impl Plan {
     }
 
     /// Describes subtasks as the members of a region.
-    ///
-    /// # Errors
-    /// If the graph lacks a vertex.
     pub fn members<'a>(
         &self,
         job: &JobId,

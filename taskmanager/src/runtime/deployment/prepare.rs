@@ -25,17 +25,12 @@ use crate::runtime::state::backend::{SnapshotTargets, inline_bytes, open_snapsho
 pub struct Prepared {
     pub key: RegionKey,
     pub members: BTreeMap<SubtaskId, Member>,
-    /// Opens the subtasks.
     pub site: Site,
-    /// The channels of the subtasks.
     pub wiring: Wiring,
     pub wakers: BTreeMap<SubtaskId, SlotWaker>,
 }
 
 /// Checks everything that can be checked before a region's subtasks are opened.
-///
-/// # Errors
-/// If the deployment is incomplete, or names a place that can't be used.
 pub fn prepare(
     resources: &Resources,
     registry: &Registry,

@@ -27,7 +27,6 @@ pub struct Places {
 }
 
 impl Places {
-    /// Takes the fields of a deploy command.
     pub fn new(task_managers: Vec<v1::TaskManagerLocation>, slots: Vec<u32>) -> Self {
         let location = |own: v1::TaskManagerLocation| Location {
             task_manager: own.task_manager_id,
@@ -75,7 +74,6 @@ pub struct WiringInput<'a> {
     pub job: &'a JobId,
     pub attempt: AttemptId,
     pub graph: &'a v1::JobGraph,
-    /// The ID of this task manager.
     pub own_id: &'a str,
     /// Where all subtasks of the job run.
     pub places: &'a Places,
@@ -100,10 +98,6 @@ fn subtask(vertex: u32, index: u32) -> SubtaskId {
     }
 }
 
-/// Finds a vertex by its ID.
-///
-/// # Errors
-/// If the graph has none.
 pub fn vertex(graph: &v1::JobGraph, id: u32) -> Result<&v1::Vertex> {
     graph
         .vertices
@@ -148,9 +142,6 @@ fn pointwise_targets(source: u32, sources: u32, targets: u32) -> Range<u32> {
 
 impl Wiring {
     /// Creates all channels that have an end in this process.
-    ///
-    /// # Errors
-    /// If the graph or the locations are incomplete.
     pub fn new(input: &WiringInput<'_>) -> Result<Self> {
         let mut wiring = Self {
             receivers: BTreeMap::new(),

@@ -36,9 +36,6 @@ impl LocalPredecessors<'_> {
     }
 
     /// Calls a subtask of the attempt before `next` on its slot's thread.
-    ///
-    /// # Errors
-    /// If it does not run here.
     pub async fn ask<T: Send + 'static>(
         &self,
         next: &AttemptKey,
@@ -58,9 +55,6 @@ impl LocalPredecessors<'_> {
     }
 
     /// The journal that a successor asks for.
-    ///
-    /// # Errors
-    /// If there is no such journal here.
     pub async fn journal(
         &self,
         next: &AttemptKey,

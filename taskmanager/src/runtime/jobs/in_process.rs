@@ -17,7 +17,7 @@ use crate::runtime::executions::Execution;
 use crate::runtime::executions::on_slots::SlotExecution;
 use crate::runtime::executions::registry::Registry;
 use crate::runtime::hosted::JvmPlan;
-use crate::runtime::region::{Region, RegionParts};
+use crate::runtime::region::Region;
 use crate::runtime::resources::Resources;
 
 /// The regions in `kept` have survived a failover, and join this attempt.
@@ -79,15 +79,17 @@ fn start(
 ) {
     let (site, mut wiring) = (Arc::new(prepared.site), prepared.wiring);
     let mut wakers = prepared.wakers;
-    let region = Region::start(RegionParts {
-        key: prepared.key,
-        members: prepared.members,
+    let (targets, folder) = (Arc::clone(&site.targets), site.folder.clone());
+    let (id, leader) = (resources.id.clone(), Arc::clone(&resources.leader));
+    let region = Region::start(
+        prepared.key,
+        prepared.members,
         fence,
-        targets: Arc::clone(&site.targets),
-        task_manager: resources.id.clone(),
-        folder: site.folder.clone(),
-        leader: Arc::clone(&resources.leader),
-    });
+        targets,
+        folder,
+        id,
+        leader,
+    );
     let jvm = jvm.map(|plan| plan.start(resources, &region, &site));
     let slots = SlotExecution::new(
         Arc::clone(resources),

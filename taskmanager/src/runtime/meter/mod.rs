@@ -196,19 +196,16 @@ impl Meter {
         self.state.store(state as u8, Ordering::Release);
     }
 
-    /// Rows and bytes that came in.
     pub fn count_in(&self, rows: u64, bytes: u64) {
         self.records_in.add(rows);
         self.bytes_in.add(bytes);
     }
 
-    /// Rows and bytes that went out.
     pub fn count_out(&self, rows: u64, bytes: u64) {
         self.records_out.add(rows);
         self.bytes_out.add(bytes);
     }
 
-    /// Time spent working.
     pub fn add_busy(&self, time: Duration) {
         self.busy.add(time);
     }
@@ -270,13 +267,11 @@ impl Meter {
         *self.splits.lock() = (splits, u32::try_from(omitted).unwrap_or(u32::MAX));
     }
 
-    /// Size of the keyed state.
     pub fn set_state_bytes(&self, bytes: u64) {
         self.state_bytes.store(bytes, Ordering::Relaxed);
         self.state_gauge.set(bytes as f64);
     }
 
-    /// Size of the working sets in memory.
     pub fn set_memory_bytes(&self, bytes: u64) {
         self.memory_bytes.store(bytes, Ordering::Relaxed);
         self.memory_gauge.set(bytes as f64);

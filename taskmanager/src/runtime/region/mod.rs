@@ -58,9 +58,7 @@ pub struct Region {
     belongs_to: AtomicU64,
     /// The fence of the deployment. See [`Self::fence_at`].
     pub fence: v1::Fence,
-    /// Where its snapshots go.
     pub targets: Arc<SnapshotTargets>,
-    /// The ID of this task manager.
     pub task_manager: String,
     pub members: BTreeMap<SubtaskId, Member>,
     /// The directory of its keyed state. A region that takes over continues in the same one.
@@ -83,36 +81,33 @@ pub struct Region {
     acknowledgements: mpsc::Sender<v1::SubtaskAcknowledgement>,
 }
 
-/// The arguments of [`Region::start`], which the fields of [`Region`] describe.
-pub struct RegionParts {
-    pub key: RegionKey,
-    pub fence: v1::Fence,
-    pub targets: Arc<SnapshotTargets>,
-    pub task_manager: String,
-    pub members: BTreeMap<SubtaskId, Member>,
-    pub folder: PathBuf,
-    pub leader: Arc<Leader>,
-}
-
 impl Region {
     /// Starts the tasks that serve the subtasks.
-    pub fn start(parts: RegionParts) -> Arc<Self> {
-        let count = parts.members.len();
+    pub fn start(
+        key: RegionKey,
+        members: BTreeMap<SubtaskId, Member>,
+        fence: v1::Fence,
+        targets: Arc<SnapshotTargets>,
+        folder: PathBuf,
+        task_manager: String,
+        leader: Arc<Leader>,
+    ) -> Arc<Self> {
+        let count = members.len();
         // Each subtask reports RUNNING, its end and at most one failure from each side, and has few checkpoints under way.
         let (events, event_inbox) = mpsc::channel(64 + 16 * count);
         let (reports, report_inbox) = mpsc::channel(16 + 8 * count);
         let (acknowledgements, acknowledged) = mpsc::channel(count.max(1));
         let region = Arc::new(Self {
-            belongs_to: AtomicU64::new(parts.key.attempt.0),
-            key: parts.key,
-            fence: parts.fence,
-            targets: parts.targets,
-            task_manager: parts.task_manager,
-            members: parts.members,
-            folder: parts.folder,
+            belongs_to: AtomicU64::new(key.attempt.0),
+            key,
+            fence,
+            targets,
+            task_manager,
+            members,
+            folder,
             cancel: CancellationToken::new(),
             tracker: TaskTracker::new(),
-            leader: parts.leader,
+            leader,
             created: Instant::now(),
             running: AtomicUsize::new(0),
             given_up: AtomicU64::new(0),
@@ -488,7 +483,6 @@ impl Region {
         }
     }
 
-    /// Whether all subtasks have started.
     pub fn is_started(&self) -> bool {
         self.running.load(Ordering::Acquire) == self.members.len()
     }

@@ -21,17 +21,14 @@ pub trait Connectors: Send + Sync {
         ConnectorRegistry::EMPTY.check_connection(context)
     }
 
-    /// Opens the reader of one subtask.
     fn open_source(
         &self,
         spec: &v1::Source,
         context: SourceContext,
     ) -> Result<Box<dyn SourceReader>>;
 
-    /// Opens the writer of one subtask.
     fn open_sink(&self, spec: &v1::Sink, context: SinkContext) -> Result<Box<dyn SinkWriter>>;
 
-    /// Opens the lookup table of one subtask.
     fn open_lookup(
         &self,
         spec: &v1::LookupJoin,

@@ -21,7 +21,6 @@ pub struct TaskManagerOptions {
     pub tls: Option<TlsConfig>,
     /// How the members of the cluster authenticate.
     pub auth: AuthConfig,
-    /// Access to object stores.
     pub s3: S3Config,
     /// The secrets and local paths that jobs may use.
     pub job_access: weir_connectors_api::JobAccess,
@@ -31,11 +30,8 @@ pub struct TaskManagerOptions {
     pub hosted: HostedOptions,
     /// Which process runs Flink programs.
     pub hosting: Hosting,
-    /// Wall clock.
     pub clock: Clock,
-    /// Opens sources, sinks and lookup tables.
     pub connectors: Arc<dyn Connectors>,
-    /// Infers tables from samples.
     pub inference: Option<Inference>,
 }
 

@@ -20,31 +20,36 @@ use crate::runtime::state::journal::Journal;
 /// Uploads the files of a local snapshot on a background thread. Returns at least one part.
 pub type Upload = Deferred<Vec<v1::KeyedState>>;
 
-/// Keyed state that can take snapshots.
+/// Keyed state that can take snapshots. The default methods are those of [`NoState`].
 pub trait KeyedBackend: KeyedState {
-    /// Begins a snapshot of all writes up to [`KeyedState::seal`], without I/O. Later writes also go into `journal`.
+    /// Begins a snapshot of all writes up to [`KeyedState::seal`], without I/O. Later writes also go into the journal.
     /// Returns `None` if there is nothing to upload.
     fn snapshot(
         &mut self,
-        checkpoint: CheckpointId,
-        target: &SnapshotTarget,
-        journal: Weak<Journal>,
-    ) -> Result<Option<Upload>>;
+        _: CheckpointId,
+        _: &SnapshotTarget,
+        _: Weak<Journal>,
+    ) -> Result<Option<Upload>> {
+        Ok(None)
+    }
 
-    /// Whether the operator has keyed state.
-    fn is_keyed(&self) -> bool;
+    fn is_keyed(&self) -> bool {
+        false
+    }
 
     /// Sends later snapshots to the targets of the attempt that has inherited the state.
-    fn retarget(&mut self, targets: &Arc<SnapshotTargets>);
+    fn retarget(&mut self, _: &Arc<SnapshotTargets>) {}
 
     /// Later snapshots may build on this one's files.
-    fn checkpoint_completed(&mut self, checkpoint: CheckpointId);
+    fn checkpoint_completed(&mut self, _: CheckpointId) {}
 
     /// Later snapshots must not use this one's files.
-    fn checkpoint_aborted(&mut self, checkpoint: CheckpointId);
+    fn checkpoint_aborted(&mut self, _: CheckpointId) {}
 
     /// Bytes on disk and in memory.
-    fn size_bytes(&self) -> u64;
+    fn size_bytes(&self) -> u64 {
+        0
+    }
 }
 
 /// The state of an operator that has no keyed state. Writing to it is an error.
@@ -106,30 +111,7 @@ impl KeyedState for NoState {
     }
 }
 
-impl KeyedBackend for NoState {
-    fn snapshot(
-        &mut self,
-        _: CheckpointId,
-        _: &SnapshotTarget,
-        _: Weak<Journal>,
-    ) -> Result<Option<Upload>> {
-        Ok(None)
-    }
-
-    fn is_keyed(&self) -> bool {
-        false
-    }
-
-    fn retarget(&mut self, _: &Arc<SnapshotTargets>) {}
-
-    fn checkpoint_completed(&mut self, _: CheckpointId) {}
-
-    fn checkpoint_aborted(&mut self, _: CheckpointId) {}
-
-    fn size_bytes(&self) -> u64 {
-        0
-    }
-}
+impl KeyedBackend for NoState {}
 
 /// Where an attempt's snapshots go.
 pub struct SnapshotTargets {

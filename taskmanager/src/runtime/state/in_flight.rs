@@ -31,9 +31,6 @@ pub struct Recorded {
 
 impl Recorded {
     /// Encodes the rows, and uploads them while the checkpoint `is_wanted`. Returns `None` if there are none. Blocks.
-    ///
-    /// # Errors
-    /// If the object store can't be written.
     pub fn upload(
         &self,
         targets: &SnapshotTargets,

@@ -61,7 +61,6 @@ impl Journal {
         }
     }
 
-    /// The checkpoint that it follows.
     pub fn base(&self) -> CheckpointId {
         self.base
     }
@@ -114,7 +113,6 @@ impl Journal {
         });
     }
 
-    /// Whether it has a reader.
     pub fn is_followed(&self) -> bool {
         self.written.receiver_count() > 0
     }
@@ -151,7 +149,6 @@ impl Round {
     }
 }
 
-/// A reading end.
 pub struct JournalReader {
     written: watch::Receiver<Written>,
     offset: u64,
