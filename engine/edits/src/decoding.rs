@@ -1,9 +1,9 @@
-//! Compares how two versions of a table make columns of their records. The name of a column alone does not say what it holds.
+//! Compares how two versions of a table make columns of their records: the places and types of the fields. Options are parameters.
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
-use arrow::datatypes::{DataType, Field, Schema};
+use arrow::datatypes::{DataType, FieldRef, Schema};
 use weir_connectors_api::ConnectorRegistry;
 use weir_dataflow::Result;
 use weir_dataflow::types::{LogicalType, METADATA_KEY};
@@ -13,187 +13,16 @@ use weir_proto::v1;
 use crate::definition::{Cause, Doubt, Retyping};
 use crate::meaning::decode;
 
-type Entries = BTreeMap<String, String>;
-
-const POSITION: &str = "position of ";
-const SELECTION: &str = "selected records";
-
-/// The format options that change decoded values: the name, the default, and a part of the SQL types that it affects.
-/// A change of another option affects all columns.
-const VALUE_OPTIONS: &[(&str, Option<&str>, &str)] = &[
-    ("array-element-delimiter", Some(";"), "<"),
-    ("charset", Some("UTF-8"), ""),
-    ("disable-quote-character", Some("false"), ""),
-    ("endianness", Some("big-endian"), ""),
-    ("escape-character", None, ""),
-    ("field-delimiter", Some(","), ""),
-    ("lossless", Some("false"), ""),
-    ("message-class-name", None, ""),
-    ("null-literal", None, ""),
-    ("quote-character", Some("\""), ""),
-    ("read-default-values", Some("false"), ""),
-    ("timestamp-format.standard", Some("SQL"), "TIMESTAMP"),
-    ("timestamp_mapping.legacy", Some("true"), "TIMESTAMP"),
-    ("utc-timezone", Some("true"), "TIMESTAMP"),
-];
-
-/// The format options that skip records, with their defaults.
-const RECORD_OPTIONS: &[(&str, Option<&str>)] = &[
-    ("allow-comments", Some("false")),
-    ("database.include", None),
-    ("ignore-first-line", Some("false")),
-    ("table.include", None),
-];
-
-/// The format of a record's key or value.
-struct Format<'a> {
-    source: &'a v1::Source,
-    prefix: &'static str,
-    name: &'a str,
-}
-
-impl<'a> Format<'a> {
-    fn find(source: &'a v1::Source, prefix: &'static str) -> Option<Self> {
-        let name = source.options.get(&format!("{prefix}format"))?.trim();
-        Some(Self {
-            source,
-            prefix,
-            name,
-        })
-    }
-
-    /// The name of one of its options, without the prefixes.
-    fn own_name<'k>(&self, key: &'k str) -> Option<&'k str> {
-        key.strip_prefix(self.prefix)?
-            .strip_prefix(self.name)?
-            .strip_prefix('.')
-    }
-
-    /// `None` if the option has its default.
-    fn option(&self, name: &str, default: Option<&str>) -> Option<String> {
-        let value = self
-            .source
-            .options
-            .get(&format!("{}{}.{name}", self.prefix, self.name))?;
-        let is_default = default.is_some_and(|default| value.eq_ignore_ascii_case(default));
-        (!is_default).then(|| format!("'{name}' = '{value}'"))
-    }
-
-    /// `fields` are in the order of the record.
-    fn record(&self, fields: &[&Field], connectors: ConnectorRegistry, entries: &mut Entries) {
-        let is_positional = connectors.reads_by_position(&self.source.connector, self.name);
-        for (at, field) in fields.iter().enumerate() {
-            let type_name = sql_type(field);
-            let options = VALUE_OPTIONS
-                .iter()
-                .filter(|(.., affected)| type_name.contains(affected));
-            let mut parts = vec![self.name.to_owned()];
-            parts.extend((self.prefix == "key.").then(|| "record key".to_owned()));
-            parts.extend(options.filter_map(|(name, default, _)| self.option(name, *default)));
-            entries.insert(format_key(field.name()), parts.join(", "));
-            if is_positional {
-                record_positions(position_key(field.name()), at, field, entries);
-            }
-        }
-    }
-}
-
-fn format_key(column: &str) -> String {
-    format!("format of `{column}`")
-}
-
-fn position_key(column: &str) -> String {
-    format!("{POSITION}`{column}`")
-}
-
-fn record_positions(key: String, at: usize, field: &Field, entries: &mut Entries) {
-    let children = match field.data_type() {
-        DataType::Struct(fields) => &fields[..],
-        DataType::List(item) | DataType::Map(item, _) => std::slice::from_ref(item),
-        _ => &[],
-    };
-    for (at, child) in children.iter().enumerate() {
-        record_positions(format!("{key}.`{}`", child.name()), at, child, entries);
-    }
-    entries.insert(key, (at + 1).to_string());
-}
-
-/// The format of the values, and that of the keys if columns are read from them.
-fn formats(source: &v1::Source) -> (Option<Format<'_>>, Option<Format<'_>>) {
-    let included = source.options.get("value.fields-include");
-    let reads_keys =
-        included.is_some_and(|included| included.trim().eq_ignore_ascii_case("EXCEPT_KEY"));
-    let value = Format::find(source, "").or_else(|| Format::find(source, "value."));
-    (value, Format::find(source, "key.").filter(|_| reads_keys))
-}
-
-/// Whether the [`entries`] have this option, and so tell which columns a change of it affects.
-pub(crate) fn covers(source: &v1::Source, key: &str) -> bool {
-    let (value, record_key) = formats(source);
-    let selects_records = value
-        .as_ref()
-        .and_then(|format| format.own_name(key))
-        .is_some_and(|name| RECORD_OPTIONS.iter().any(|(known, _)| *known == name));
-    // The entries do not tell it from the default. It only lets a job continue.
-    let drops_fractions = key.ends_with(".lossless")
-        && (source.options.get(key)).is_some_and(|value| value.eq_ignore_ascii_case("false"));
-    if drops_fractions {
-        return false;
-    }
-    selects_records
-        || value.iter().chain(&record_key).any(|format| {
-            key.strip_prefix(format.prefix) == Some("format")
-                || format
-                    .own_name(key)
-                    .is_some_and(|name| VALUE_OPTIONS.iter().any(|(known, ..)| *known == name))
-        })
-}
-
-/// The format and the position of each column, and what selects records.
-fn entries(source: &v1::Source, connectors: ConnectorRegistry) -> Entries {
-    let mut entries = Entries::new();
-    let ((Some(value), record_key), Ok(table)) = (formats(source), decode(&source.table_schema))
-    else {
-        return entries;
-    };
-    let mut fields: Vec<&Field> = table.fields().iter().map(AsRef::as_ref).collect();
-    if let Some(format) = record_key {
-        let keys: Vec<&Field> = match source.options.get("key.fields") {
-            Some(names) => names
-                .split(';')
-                .filter_map(|name| table.field_with_name(name.trim()).ok())
-                .collect(),
-            None => source
-                .primary_key
-                .iter()
-                .filter_map(|at| fields.get(*at as usize).copied())
-                .collect(),
-        };
-        format.record(&keys, connectors, &mut entries);
-        fields.retain(|field| !keys.contains(field));
-    }
-    value.record(&fields, connectors, &mut entries);
-    let selection = RECORD_OPTIONS
-        .iter()
-        .filter_map(|(name, default)| value.option(name, *default));
-    entries.insert(SELECTION.to_owned(), Vec::from_iter(selection).join(", "));
-    entries
-}
-
 /// Why the same records may give other rows.
 pub(crate) struct Decoding {
     /// Why other records may be read now.
     pub records: Option<Doubt>,
     /// One for each column that the new table reads.
-    pub columns: Vec<Column>,
+    pub columns: Vec<Option<Doubt>>,
 }
 
-#[derive(Default)]
-pub(crate) struct Column {
-    /// Its type has changed in another way than by more digits before the point.
-    pub is_refined: bool,
-    pub doubt: Option<Doubt>,
-}
+/// By the names that lead to a field, its position from 1 on. Only formats without field names have entries.
+type Positions = BTreeMap<Vec<String>, usize>;
 
 /// `is_earlier`: an earlier release has planned `old`. Those read a DECIMAL that did not fit as NULL, as Flink's connectors do.
 pub(crate) fn compare(
@@ -201,121 +30,114 @@ pub(crate) fn compare(
     new: &v1::Source,
     connectors: ConnectorRegistry,
 ) -> Result<Decoding> {
-    let [was, is] = [old, new].map(|source| entries(source, connectors));
-    let comparison = Comparison::new(&new.table, &was, &is);
+    let (was, is) = (Record::of(old, connectors)?, Record::of(new, connectors)?);
     let is_lenient = old.options.iter().any(|(key, value)| {
         key.ends_with("ignore-parse-errors") && value.trim().eq_ignore_ascii_case("true")
     });
     let (before, read) = (decode(&old.read_schema)?, decode(&new.read_schema)?);
-    let column = |field: &Field| {
-        let (name, is) = (field.name(), LogicalType::from_field(field)?);
-        let key = field.metadata().get(METADATA_KEY);
-        let was = before.fields().iter().find(|old| {
+    let table = &new.table;
+    let column = |field: &FieldRef| {
+        let (name, key) = (field.name(), field.metadata().get(METADATA_KEY));
+        let earlier = before.fields().iter().find(|old| {
             old.metadata().get(METADATA_KEY) == key && (key.is_some() || old.name() == name)
         })?;
+        let [from, to] = [earlier, field].map(|field| LogicalType::from_field(field));
+        let (from, to) = (from?, to?);
+        let had_nulls = is_lenient
+            || ((is_earlier || old.jar.is_some()) && from.to_string().contains("DECIMAL"));
         // A source reads only the fields of a ROW that the query uses.
-        let retyping = Retyping::of_common_fields(&LogicalType::from_field(was)?, &is);
-        let had_nulls =
-            is_lenient || ((is_earlier || old.jar.is_some()) && sql_type(was).contains("DECIMAL"));
-        let nulls = (retyping == Retyping::Wider && had_nulls).then(|| {
-            let table = &new.table;
-            let reason = format!("{table}.{name} was read as NULL where it did not fit its type");
-            Doubt::new(Cause::Values, reason)
-        });
-        Some(Column {
-            is_refined: retyping > Retyping::Wider,
-            doubt: comparison.column(name).or(nulls),
-        })
+        let clause = match Retyping::of_common_fields(&from, &to) {
+            Retyping::Narrower | Retyping::Other => Some(format!("was {from} and is now {to}")),
+            Retyping::Wider if had_nulls => Some("was read as NULL where it did not fit".into()),
+            _ => (was.keys.contains(name) != is.keys.contains(name))
+                .then(|| "has moved between the key and the value of a record".into()),
+        };
+        let retyped = clause.map(|it| Doubt::new(Cause::Values, format!("{table}.{name} {it}")));
+        is.moved(&was, table, name).or(retyped)
     };
-    let skipped = (is_lenient && required(&before) != required(&read)).then(|| {
-        let table = &new.table;
-        let reason =
-            format!("table '{table}' skips other records, because it reads other NOT NULL values");
-        Doubt::new(Cause::Values, reason)
+    let records = (is_lenient && required(&before) != required(&read)).then(|| {
+        let reason = "skips other records, because it reads other NOT NULL values";
+        Doubt::new(Cause::Values, format!("table '{table}' {reason}"))
     });
-    let fields = read.fields().iter();
-    Ok(Decoding {
-        records: comparison.records().or(skipped),
-        columns: Vec::from_iter(fields.map(|field| column(field).unwrap_or_default())),
-    })
+    let columns = read.fields().iter().map(column).collect();
+    Ok(Decoding { records, columns })
 }
 
 /// The columns that are or contain NOT NULL values, and the types of the latter.
-pub(crate) fn required(read: &Schema) -> BTreeSet<(&String, bool, String)> {
+pub(crate) fn required(read: &Schema) -> BTreeSet<(&String, bool, Option<String>)> {
     let columns = read.fields().iter().map(|field| {
         let nested = Some(sql_type(field)).filter(|text| text.contains("NOT NULL"));
-        (
-            field.name(),
-            field.is_nullable(),
-            nested.unwrap_or_default(),
-        )
+        (field.name(), field.is_nullable(), nested)
     });
     columns
-        .filter(|(_, is_nullable, nested)| !is_nullable || !nested.is_empty())
+        .filter(|(_, is_nullable, nested)| !is_nullable || nested.is_some())
         .collect()
 }
 
-/// The entries of a table in a snapshot and in the job.
-struct Comparison<'a> {
-    table: &'a str,
-    old: &'a Entries,
-    new: &'a Entries,
-    /// The keys of the fields that have another position, with the old and the new one.
-    moved: Vec<(&'a str, usize, usize)>,
+/// Where a table's columns are in its records.
+struct Record {
+    /// Those that are read from the key.
+    keys: Vec<String>,
+    positions: Positions,
 }
 
-impl<'a> Comparison<'a> {
-    fn new(table: &'a str, old: &'a Entries, new: &'a Entries) -> Self {
-        let positions = old.iter().filter(|(key, _)| key.starts_with(POSITION));
-        let moved = positions
-            .filter_map(|(key, was)| {
-                Some((
-                    key.as_str(),
-                    was.parse::<usize>().ok()?,
-                    new.get(key)?.parse::<usize>().ok()?,
-                ))
-            })
-            .filter(|(_, was, is)| was != is)
-            .collect();
-        Self {
-            table,
-            old,
-            new,
-            moved,
+impl Record {
+    fn of(source: &v1::Source, connectors: ConnectorRegistry) -> Result<Self> {
+        let option = |key: &str| source.options.get(key).map(|value| value.trim());
+        let table = decode(&source.table_schema)?;
+        let mut values = table.fields().to_vec();
+        let included = option("value.fields-include").unwrap_or_default();
+        let keys: Vec<FieldRef> = match option("key.fields") {
+            _ if !included.eq_ignore_ascii_case("EXCEPT_KEY") => Vec::new(),
+            Some(names) => (names.split(';'))
+                .filter_map(|name| Some(table.fields().find(name.trim())?.1.clone()))
+                .collect(),
+            None => (source.primary_key.iter())
+                .filter_map(|at| values.get(*at as usize).cloned())
+                .collect(),
+        };
+        values.retain(|field| !keys.contains(field));
+        let (value_format, mut positions) = (
+            option("format").or(option("value.format")),
+            Positions::new(),
+        );
+        for (format, fields) in [(option("key.format"), &keys), (value_format, &values)] {
+            if format.is_some_and(|name| connectors.reads_by_position(&source.connector, name)) {
+                add_positions(&[], fields, &mut positions);
+            }
         }
+        let keys = keys.iter().map(|field| field.name().clone()).collect();
+        Ok(Self { keys, positions })
     }
 
-    fn changed(&self, key: &str) -> Option<(&'a String, &'a String)> {
-        self.old
-            .get(key)
-            .zip(self.new.get(key))
-            .filter(|(was, is)| was != is)
+    /// Whether a column, or a field in it, has another position than in `old`.
+    fn moved(&self, old: &Self, table: &str, column: &str) -> Option<Doubt> {
+        let all = old.positions.iter();
+        let all = all.filter_map(|(path, was)| Some((path, was, self.positions.get(path)?)));
+        let mut own = all.clone().filter(|(path, ..)| path[0] == column);
+        let (path, was, is) = own.find(|(_, was, is)| was != is)?;
+        let any_moved = |way: Ordering| all.clone().any(|(_, was, is)| is.cmp(was) == way);
+        // A field that the producer has added or removed shifts the others one way.
+        let cause = if any_moved(Ordering::Less) && any_moved(Ordering::Greater) {
+            Cause::Redefinition
+        } else {
+            Cause::Values
+        };
+        let path = path.join(".");
+        let reason = format!("{table}.{path} was field {was} and is now field {is}");
+        Some(Doubt::new(cause, reason))
     }
+}
 
-    fn records(&self) -> Option<Doubt> {
-        let ((was, is), table) = (self.changed(SELECTION)?, self.table);
-        let reason =
-            format!("the format of table '{table}' selected records by [{was}] and now by [{is}]");
-        Some(Doubt::new(Cause::Values, reason))
-    }
-
-    fn column(&self, name: &str) -> Option<Doubt> {
-        let (table, own) = (self.table, position_key(name));
-        if let Some((key, was, is)) = self.moved.iter().find(|(key, ..)| key.starts_with(&own)) {
-            let path = key.trim_start_matches(POSITION).replace('`', "");
-            let any_moved =
-                |way: Ordering| self.moved.iter().any(|(_, was, is)| is.cmp(was) == way);
-            // A field that the producer has added or removed shifts the others one way.
-            let cause = if any_moved(Ordering::Less) && any_moved(Ordering::Greater) {
-                Cause::Redefinition
-            } else {
-                Cause::Values
-            };
-            let reason = format!("{table}.{path} was field {was} and is now field {is}");
-            return Some(Doubt::new(cause, reason));
-        }
-        let (was, is) = self.changed(&format_key(name))?;
-        let reason = format!("{table}.{name} was decoded as [{was}] and is now decoded as [{is}]");
-        Some(Doubt::new(Cause::Values, reason))
+fn add_positions(parent: &[String], fields: &[FieldRef], positions: &mut Positions) {
+    for (position, field) in (1..).zip(fields) {
+        let path = [parent, std::slice::from_ref(field.name())].concat();
+        let children = match field.data_type() {
+            DataType::Struct(fields) => &fields[..],
+            DataType::List(item) | DataType::Map(item, _) => std::slice::from_ref(item),
+            _ => &[],
+        };
+        add_positions(&path, children, positions);
+        positions.insert(path, position);
     }
 }

@@ -106,10 +106,8 @@ struct Node {
 #[derive(Clone)]
 pub(crate) struct Definition {
     node: Arc<Node>,
-    /// Set only while a job is compared with a snapshot, as are `is_refined` and `doubt`.
+    /// Set only while a job is compared with a snapshot, as is `doubt`.
     pub past: Past,
-    /// It depends on a source column whose type has changed, so that the same record gives another value.
-    pub is_refined: bool,
     pub doubt: Option<Doubt>,
     /// The user-defined functions that it depends on.
     pub functions: Fingerprints,
@@ -201,7 +199,7 @@ impl Definition {
             None if operands.iter().any(|operand| operand.past.is_missing()) => Past::Partial,
             None => Past::Computed,
         };
-        let (is_refined, doubt, functions) = inherited(&operands);
+        let (doubt, functions) = inherited(&operands);
         if node.depth > DEPTH_MAX {
             (node.op, node.depth) = (Op::Deep, 0);
         } else {
@@ -210,7 +208,6 @@ impl Definition {
         Self {
             node: Arc::new(node),
             past,
-            is_refined,
             doubt,
             functions,
         }
@@ -260,10 +257,9 @@ impl Definition {
             _ if branches.iter().any(|branch| branch.past.is_missing()) => Past::Partial,
             _ => Past::Computed,
         };
-        let (is_refined, doubt, functions) = inherited(branches);
+        let (doubt, functions) = inherited(branches);
         Self {
             past,
-            is_refined,
             doubt,
             functions,
             ..Self::new(op, Vec::new(), LogicalType::from_field(field), &text)
@@ -364,9 +360,8 @@ fn type_text(data_type: Option<&LogicalType>) -> Option<String> {
 }
 
 /// What a value takes over from those that it is computed from.
-fn inherited(all: &[Definition]) -> (bool, Option<Doubt>, Fingerprints) {
+fn inherited(all: &[Definition]) -> (Option<Doubt>, Fingerprints) {
     (
-        all.iter().any(|one| one.is_refined),
         Doubt::worst(all.iter().filter_map(|one| one.doubt.clone())),
         all.iter().flat_map(|one| one.functions.clone()).collect(),
     )

@@ -19,25 +19,6 @@ pub fn describe(
     graph: &v1::JobGraph,
     connectors: ConnectorRegistry,
 ) -> Result<Vec<v1::OperatorDescription>> {
-    describe_with(graph, |source| {
-        connectors
-            .location(&source.connector, &source.options)
-            .names
-    })
-}
-
-/// Like [`describe`], but without the origins of sources, which a migration does not need.
-///
-/// # Errors
-/// If the graph is malformed.
-pub fn describe_state(graph: &v1::JobGraph) -> Result<Vec<v1::OperatorDescription>> {
-    describe_with(graph, |_| Vec::new())
-}
-
-fn describe_with(
-    graph: &v1::JobGraph,
-    origins: impl Fn(&v1::Source) -> Vec<String>,
-) -> Result<Vec<v1::OperatorDescription>> {
     if graph.hosted.is_some() {
         return Ok(crate::hosted::describe(graph));
     }
@@ -57,7 +38,8 @@ fn describe_with(
                 .added_accumulators
                 .clone_from(&stage.operator.added_accumulators);
             if let Kind::Source(source) = &stage.kind {
-                description.origins = origins(source);
+                let location = connectors.location(&source.connector, &source.options);
+                description.origins = location.names;
             }
             by_index.insert(stage.index, description);
         }
@@ -65,4 +47,12 @@ fn describe_with(
     })?;
     let native = by_index.into_values();
     Ok(native.chain(crate::hosted::describe(graph)).collect())
+}
+
+/// For a migration, which does not need the origins of sources.
+///
+/// # Errors
+/// If the graph is malformed.
+pub fn describe_state(graph: &v1::JobGraph) -> Result<Vec<v1::OperatorDescription>> {
+    describe(graph, ConnectorRegistry::EMPTY)
 }

@@ -9,7 +9,6 @@ use crate::change::Change;
 use crate::describe::describe;
 use crate::fate::{Fate, Verdict};
 use crate::fit::has_state;
-use crate::flow::Flow;
 use crate::matching::{Matching, Successor};
 use crate::output;
 
@@ -31,21 +30,12 @@ pub fn fates(
     let is_listed = |new: &&v1::OperatorDescription| {
         !new.tables.is_empty() || matches!(new.kind.as_str(), "source" | "sink")
     };
-    let flow = Flow::new(graph);
     let of_job = wanted.iter().filter(is_listed).map(|new| {
         let (verdict, reason) = match fate(new, &matching, manifest) {
             (Verdict::Rebuild, _) if is_resumed(graph, &new.operator_uid) => (
                 Verdict::Keep,
                 "it continues where an earlier version has stopped".to_owned(),
             ),
-            (Verdict::Rebuild, _)
-                if new.kind == "sink" && follows_resumed(&flow, graph, &new.operator_uid) =>
-            {
-                (
-                    Verdict::Rebuild,
-                    "it receives the rows that follow the last positions of its sources".to_owned(),
-                )
-            }
             other => other,
         };
         Fate {
@@ -70,10 +60,10 @@ pub fn fates(
             None if output::is_committed(manifest, old) => {
                 "the job no longer writes to it, and its output is committed".to_owned()
             }
-            None => {
-                let closest = matching.closest_match(find(&manifest.descriptions, uid), &wanted);
-                format!("no operator of the job has its state{closest}")
-            }
+            None => matching.replacement(uid).map_or_else(
+                || "no operator of the job has its state".to_owned(),
+                |replacement| replacement.cause.clone(),
+            ),
         };
         dropped.push(Fate {
             operator_uid: uid.clone(),
@@ -91,23 +81,6 @@ fn is_resumed(graph: &v1::JobGraph, uid: &str) -> bool {
         operator.uid == uid
             && matches!(&operator.kind, Some(v1::operator::Kind::Source(source)) if source.resumed_positions.is_some())
     })
-}
-
-/// Whether every source of a sink continues from the ledger.
-fn follows_resumed(flow: &Flow<'_>, graph: &v1::JobGraph, sink_uid: &str) -> bool {
-    let feeds_sink = |index: &usize| {
-        matches!(
-            flow.operator(*index).kind,
-            Some(v1::operator::Kind::Source(_))
-        ) && flow
-            .downstream(*index)
-            .any(|operator| operator.uid == sink_uid)
-    };
-    let sources = Vec::from_iter(flow.indexes().filter(feeds_sink));
-    !sources.is_empty()
-        && sources
-            .iter()
-            .all(|index| is_resumed(graph, &flow.operator(*index).uid))
 }
 
 fn fate(

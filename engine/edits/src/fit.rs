@@ -117,7 +117,7 @@ fn assign_state(
     let wanted = describe(graph, connectors).map_err(|error| error.to_string())?;
     let mut matching = Matching::of(graph, &wanted, &manifest, connectors, scope)
         .map_err(|error| error.to_string())?;
-    let with_migration = |refusal| add_migration(refusal, graph, &manifest, &matching);
+    let with_migration = |refusal| add_migration(refusal, graph, &matching);
     refuse_other_job(&manifest, &matching).map_err(with_migration)?;
     refuse_batch_plan(
         graph,
@@ -130,7 +130,7 @@ fn assign_state(
     let abandoned = abandoned_output(graph, &manifest, &matching, connectors);
     if !allow_non_restored_state {
         refuse_abandoned_output(&abandoned)?;
-        refuse_lost_state(graph, &manifest, &matching, &wanted)
+        refuse_lost_state(graph, &manifest, &matching)
             .map_err(|refusal| add_normalization(refusal, graph, &matching))
             .map_err(with_migration)?;
     }

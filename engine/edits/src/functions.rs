@@ -3,13 +3,14 @@
 //! A retraction must equal the row that it removes. After such a function has changed, it no longer
 //! does. Likewise, a changed aggregate function may not understand its stored accumulators.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 
 use weir_proto::v1;
 use weir_proto::v1::expression_node::{self, literal};
 use weir_proto::v1::operator::Kind;
 
 use crate::fingerprint::{Fingerprints, differs, fingerprint};
+use crate::flow::Flow;
 use crate::meaning::{keeps_no_rows, used_columns};
 use crate::stage::Stage;
 
@@ -98,37 +99,14 @@ pub(crate) fn held(stage: &Stage<'_>) -> Fingerprints {
     functions
 }
 
-/// By the UID of each operator, the functions that compute the retractions that reach it.
-pub(crate) fn retracting(graph: &v1::JobGraph) -> HashMap<&str, Fingerprints> {
-    let mut by_vertex: HashMap<u32, Fingerprints> = HashMap::new();
-    let mut by_operator = HashMap::new();
-    for vertex in &graph.vertices {
-        let inputs = graph.row_edges().filter(|it| it.target_vertex == vertex.id);
-        let head = vertex.chain.first().filter(|head| {
-            let properties = head.properties.as_ref();
-            properties.is_some_and(v1::OperatorProperties::is_updating)
-        });
-        let mut functions: Fingerprints = head.into_iter().flat_map(fingerprints).collect();
-        for edge in inputs {
-            functions.extend(
-                by_vertex
-                    .get(&edge.source_vertex)
-                    .cloned()
-                    .unwrap_or_default(),
-            );
-            // A Python operator is always the first of its chain.
-            let updated = vertex.chain.first().filter(|_| !edge.append_only);
-            functions.extend(updated.into_iter().flat_map(fingerprints));
-        }
-        by_operator.extend(
-            vertex
-                .chain
-                .iter()
-                .map(|it| (it.uid.as_str(), functions.clone())),
-        );
-        by_vertex.insert(vertex.id, functions);
-    }
-    by_operator
+/// The functions that compute the retractions that reach a stage, or those that it emits.
+pub(crate) fn retracting(stage: &Stage<'_>, flow: &Flow<'_>) -> Fingerprints {
+    let updating = stage.feeds().filter(|(_, feed)| feed.is_updating);
+    let paths =
+        updating.flat_map(|(_, feed)| feed.other_operators.iter().chain(&feed.step_operators));
+    let own = Some(&stage.index).filter(|index| flow.is_updating(**index));
+    let operators = paths.chain(own).map(|index| flow.operator(*index));
+    operators.flat_map(fingerprints).collect()
 }
 
 fn fingerprints(operator: &v1::Operator) -> impl Iterator<Item = (String, String)> {

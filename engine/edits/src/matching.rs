@@ -19,7 +19,7 @@ mod source;
 mod state;
 mod unplanned;
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 
 use weir_connectors_api::ConnectorRegistry;
 use weir_dataflow::Result;
@@ -30,9 +30,8 @@ use weir_proto::v1::operator::Kind;
 
 use crate::change::Change;
 use crate::definition::Doubt;
-use crate::fingerprint::Fingerprints;
 use crate::flow::Flow;
-use crate::functions::{self, follow_renames, held};
+use crate::functions::{self, follow_renames, held, retracting};
 use crate::meaning::keeps_no_rows;
 use crate::parameters::JobParameters;
 use crate::stage::{Feed, Stage};
@@ -157,8 +156,6 @@ struct Context<'a> {
     previous: &'a Previous<'a>,
     /// Of the old and the new job, if they are compared.
     parameters: Option<[JobParameters; 2]>,
-    /// [`functions::retracting`] of both.
-    retracting: [HashMap<&'a str, Fingerprints>; 2],
     connectors: ConnectorRegistry,
     wanted: &'a [v1::OperatorDescription],
     manifest: &'a v1::Manifest,
@@ -212,7 +209,6 @@ impl Matching {
             flow: &flow,
             previous: &previous,
             parameters: matches!(scope, Scope::All).then_some(parameters),
-            retracting: [&old, &new].map(functions::retracting),
             connectors,
             wanted,
             manifest,
@@ -306,28 +302,6 @@ impl Matching {
     pub fn replacement(&self, old_uid: &str) -> Option<&Replacement> {
         self.replacements.get(old_uid)
     }
-
-    /// For state without a successor: a sentence on why the only unmatched operator of its kind
-    /// cannot take it. Empty if there is no such operator.
-    pub fn closest_match(
-        &self,
-        old: Option<&v1::OperatorDescription>,
-        wanted: &[v1::OperatorDescription],
-    ) -> String {
-        let Some(old) = old else {
-            return String::new();
-        };
-        let mut candidates = wanted
-            .iter()
-            .filter(|new| new.kind == old.kind && self.predecessor(&new.operator_uid).is_none());
-        match (candidates.next(), candidates.next()) {
-            (Some(new), None) => check_operator(old, new)
-                .err()
-                .map(|difference| format!(". The closest match is {difference}"))
-                .unwrap_or_default(),
-            _ => String::new(),
-        }
-    }
 }
 
 impl<'a> Context<'a> {
@@ -392,15 +366,22 @@ impl<'a> Context<'a> {
     }
 
     /// The changes of origins and functions, which snapshots without a graph show too.
-    fn described_changes(&self, old_uid: &str, new: &v1::OperatorDescription) -> Vec<Change> {
-        let Some(old) = find(&self.manifest.descriptions, old_uid) else {
+    fn described_changes(
+        &self,
+        stage: &Stage<'_>,
+        old: Option<&Old<'_>>,
+        old_uid: &str,
+    ) -> Vec<Change> {
+        let (Some(stored), Ok(new)) = (
+            find(&self.manifest.descriptions, old_uid),
+            self.description(stage),
+        ) else {
             return Vec::new();
         };
-        let was = self.retracting[0].get(old_uid);
-        let is = self.retracting[1].get(new.operator_uid.as_str());
-        let changed = (is.into_iter())
-            .flat_map(|is| functions::changed(was.unwrap_or(&old.python_functions), is));
-        let origins = Change::of_origins(&old.origins, &new.origins).into_iter();
+        let was = old.map(|old| retracting(&old.stage, &self.previous.flow));
+        let is = retracting(stage, self.flow);
+        let changed = functions::changed(was.as_ref().unwrap_or(&stored.python_functions), &is);
+        let origins = Change::of_origins(&stored.origins, &new.origins).into_iter();
         origins
             .chain(changed.cloned().map(Change::Function))
             .collect()
@@ -412,7 +393,7 @@ impl<'a> Context<'a> {
         let mut kept = None;
         if let Some((uid, mut findings)) = self.compare(stage, pair)? {
             let mut changes = std::mem::take(&mut findings.changes);
-            changes.extend(self.described_changes(uid, new));
+            changes.extend(self.described_changes(stage, old, uid));
             if !changes.is_empty() {
                 self.may_change_keys(stage);
             }
@@ -440,7 +421,13 @@ impl<'a> Context<'a> {
         });
         late_rows::follow(self, stage, old.filter(|_| takes_state), &mut findings);
         self.record(stage, findings, takes_state);
-        self.follow_input(stage, new, takes_state);
+        let mut origins = (self.manifest.descriptions.iter()).flat_map(|old| &old.origins);
+        if takes_state {
+            self.restored.insert(stage.index);
+            self.continuing.extend(self.flow.reached(stage.index));
+        } else if origins.any(|origin| new.origins.contains(origin)) {
+            self.rereading.extend(self.flow.reached(stage.index));
+        }
         Ok(())
     }
 
@@ -481,33 +468,6 @@ impl<'a> Context<'a> {
             .insert(stage.operator.uid.clone(), findings.added_accumulators);
     }
 
-    /// Notes whether a stage's rows depend on earlier input, or come from reading that again.
-    fn follow_input(
-        &mut self,
-        stage: &Stage<'_>,
-        new: &v1::OperatorDescription,
-        takes_state: bool,
-    ) {
-        let mut feeds = stage.feeds();
-        if takes_state || feeds.any(|(_, feed)| self.continuing.contains(&feed.from)) {
-            self.continuing.insert(stage.index);
-        }
-        self.restored.extend(takes_state.then_some(stage.index));
-        let is_known = |old: &v1::OperatorDescription| {
-            old.origins
-                .iter()
-                .any(|origin| new.origins.contains(origin))
-        };
-        let starts_over = !takes_state && self.manifest.descriptions.iter().any(is_known);
-        if starts_over
-            || stage
-                .feeds()
-                .any(|(_, feed)| self.rereading.contains(&feed.from))
-        {
-            self.rereading.insert(stage.index);
-        }
-    }
-
     /// Why a stage has no predecessor. Notes that for the operator that it replaces.
     fn cause(&mut self, stage: &Stage<'_>, new: &v1::OperatorDescription) -> String {
         let sink_key = stage
@@ -530,101 +490,61 @@ impl<'a> Context<'a> {
                 .insert(old.uid().to_owned(), replacement);
             return cause;
         }
-        let emptied = stage.feeds().find(|(_, feed)| {
-            self.continuing.contains(&feed.from) && !self.predecessors.contains_key(&feed.from)
-        });
-        sink_key.unwrap_or_else(|| match emptied {
-            Some((_, feed)) => format!(
-                "its input '{}' is new or has changed",
-                self.flow.operator(feed.from).name
-            ),
-            None => "it is new".to_owned(),
-        })
-    }
-
-    fn against_empty_sink(&self, stage: &Stage<'_>, sink: &v1::Sink) -> Option<&'static str> {
-        let mut known = self.manifest.descriptions.iter();
-        let mut feeds = stage.feeds();
-        if keeps_no_rows(sink) {
-            None
-        } else if !self.matching.has_graph
-            && known.any(|old| old.operator_name == stage.operator.name)
-        {
-            Some("its query is not the one that wrote the snapshot")
-        } else {
-            (sink.primary_key.is_empty() && feeds.any(|(_, feed)| self.retracts_earlier_rows(feed)))
-                .then_some(sink::UNWRITTEN)
-        }
+        sink_key.unwrap_or_else(|| "it or its input is new".to_owned())
     }
 
     /// A stage that starts empty misses the earlier rows of the stages that continue.
     fn without_state(&self, stage: &Stage<'_>, cause: &str) -> Findings {
-        let mut findings = Findings::default();
-        let (name, has_lost_state) = (
-            &stage.operator.name,
-            self.predecessors.contains_key(&stage.index),
-        );
-        let feeds = || {
-            stage
-                .feeds()
-                .map(|(_, feed)| feed)
-                .filter(|feed| self.continuing.contains(&feed.from))
-        };
+        let (mut findings, name) = (Findings::default(), &stage.operator.name);
+        let has_lost_state = self.predecessors.contains_key(&stage.index);
+        let feeds = stage.feeds().map(|(_, feed)| feed);
+        let feeds = Vec::from_iter(feeds.filter(|feed| self.continuing.contains(&feed.from)));
+        let reaches_old_sink = self.flow.downstream(stage.index).any(|operator| {
+            let mut known = self.manifest.descriptions.iter();
+            known.any(|old| old.kind == "sink" && old.operator_name == operator.name)
+        });
+        let mut objection = None;
         match &stage.kind {
             Kind::Source(_) if has_lost_state => {
-                findings
-                    .limitations
-                    .push(format!("'{name}' reads from its start position again"));
+                let clause = format!("'{name}' reads from its start position again");
+                findings.limitations.push(clause);
             }
             Kind::Sink(sink) if sink.connector == "collect" => {}
-            _ if feeds().next().is_none() => {}
+            _ if feeds.is_empty() => {}
             Kind::Sink(sink) => {
-                let reason = self.against_empty_sink(stage, sink);
-                findings.objections.extend(reason.map(|reason| Objection {
-                    operator: name.clone(),
-                    reason: reason.to_owned(),
-                    change: None,
-                }));
                 let clause = format!("table '{}' receives only new changes", sink.table);
                 findings.gaps.push(clause);
-            }
-            _ => {
-                // A materializer ignores the retractions of older rows, which a new sink does not have.
-                let known_sinks = self
-                    .manifest
-                    .descriptions
-                    .iter()
-                    .map(|old| &old.operator_name);
-                let known_sinks: BTreeSet<&String> = known_sinks.collect();
-                let reaches_old_sink = || {
-                    let mut operators = self.flow.downstream(stage.index);
-                    operators.any(|operator| {
-                        matches!(operator.kind, Some(Kind::Sink(_)))
-                            && known_sinks.contains(&operator.name)
-                    })
-                };
-                let is_updating = feeds().any(|feed| feed.is_updating);
-                let loss = if is_updating && reaches_old_sink() {
-                    let tables = Vec::from_iter(self.flow.sinks(stage.index)).join("', '");
-                    format!(
-                        ", so later deletions of old rows are lost and those rows stay in '{tables}'"
-                    )
-                } else {
-                    String::new()
-                };
-                findings.limitations.push(format!(
-                    "'{name}' starts empty and covers only new rows{loss}"
-                ));
-                let is_harmless = stage.is_materializer() && !reaches_old_sink();
-                if !has_lost_state && !is_harmless && is_updating {
-                    findings.objections.push(Objection {
-                        operator: name.clone(),
-                        reason: format!("{cause}, so it would start empty and get updates and deletions of rows that the job has read before"),
-                        change: None,
-                    });
+                let deletes = feeds.iter().any(|feed| self.retracts_earlier_rows(feed));
+                if reaches_old_sink && !self.matching.has_graph {
+                    objection = Some("its query is not the one that wrote the snapshot".to_owned());
+                } else if deletes && sink.primary_key.is_empty() && !keeps_no_rows(sink) {
+                    objection = Some(sink::UNWRITTEN.to_owned());
                 }
             }
+            _ => {
+                let mut clause = format!("'{name}' starts empty and covers only new rows");
+                let is_updating = feeds.iter().any(|feed| feed.is_updating);
+                if is_updating && reaches_old_sink {
+                    let tables = Vec::from_iter(self.flow.sinks(stage.index)).join("', '");
+                    clause += &format!(
+                        ", so later deletions of old rows are lost and those rows stay in '{tables}'"
+                    );
+                }
+                findings.limitations.push(clause);
+                // A materializer ignores the retractions of older rows, which a new sink does not have.
+                let is_harmless = stage.is_materializer() && !reaches_old_sink;
+                objection = (is_updating && !has_lost_state && !is_harmless).then(|| {
+                    format!("{cause}, so it would start empty and get updates and deletions of rows that the job has read before")
+                });
+            }
         }
+        findings
+            .objections
+            .extend(objection.map(|reason| Objection {
+                operator: name.clone(),
+                reason,
+                change: None,
+            }));
         findings
     }
 }

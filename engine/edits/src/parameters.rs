@@ -25,7 +25,7 @@ use crate::functions::held;
 use crate::stage::Stage;
 pub use fields::field_impact;
 use reflection::record_fields;
-pub(crate) use tables::is_text_format;
+pub(crate) use tables::{REQUIRED_COLUMNS, is_text_format};
 pub(crate) use values::{Parameter, Parameters};
 
 /// The parameter that operators have only in a job with a dead-letter table.

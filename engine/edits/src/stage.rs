@@ -67,11 +67,6 @@ impl Feed {
         self.filters.iter().chain(&self.steps)
     }
 
-    /// Whether a filter or step can now decide otherwise on the same record, although its shape is the same.
-    pub fn has_refined_filter(&self) -> bool {
-        self.selectors().any(|selector| selector.is_refined)
-    }
-
     pub fn has_steps_of(&self, other: &Self) -> bool {
         let shapes = other.steps.iter().map(Definition::shape);
         self.steps.iter().map(Definition::shape).eq(shapes)

@@ -1,4 +1,5 @@
-//! What must stay the same for a stage's state to be of use: its keys, times, orders and conditions.
+//! What must stay the same for a stage's state to be of use: its keys, times and conditions. Its template's detail has
+//! the rest, such as windows and orders.
 
 use std::collections::BTreeSet;
 
@@ -74,7 +75,6 @@ impl Subject {
             }
             Kind::OverAggregate(spec) => {
                 self.key("partition key", &spec.partition_columns);
-                self.order(spec.order.as_slice());
                 let unit = if spec.rows { "ROWS" } else { "RANGE" };
                 self.text("frame", &format!("{unit} {}", spec.preceding.unwrap_or(-1)));
                 if spec.order.is_none() && spec.batch.is_none() && !spec.processing_time {
@@ -86,15 +86,14 @@ impl Subject {
                 self.times(&[spec.time_column.as_slice()]);
             }
             Kind::Rank(spec) => {
-                self.ranks(&spec.partition_columns, &spec.order, [spec.start, spec.end]);
+                self.ranks(&spec.partition_columns, [spec.start, spec.end]);
                 self.key("bound", spec.end_column.as_slice());
             }
             Kind::WindowRank(spec) => {
-                self.ranks(&spec.partition_columns, &spec.order, [spec.start, spec.end]);
+                self.ranks(&spec.partition_columns, [spec.start, spec.end]);
                 self.text("choice of the last row", &spec.last_of_equal);
                 self.text("time zone", &spec.time_zone);
             }
-            Kind::Sort(spec) => self.order(&spec.order),
             Kind::MatchRecognize(spec) => self.pattern(spec)?,
             _ => {}
         }
@@ -127,18 +126,7 @@ impl Subject {
         self.parts.push(("time", Definition::list(", ", times)));
     }
 
-    fn order(&mut self, order: &[v1::SortColumn]) {
-        let keys = Vec::from_iter(order.iter().map(|key| {
-            let mut parts = self.used(0, &[key.column]);
-            parts.extend(key.descending.then(|| constant("DESC")));
-            parts.extend(key.nulls_first.then(|| constant("NULLS FIRST")));
-            Definition::list(" ", parts)
-        }));
-        self.parts.push(("order", Definition::list(", ", keys)));
-    }
-
-    fn ranks(&mut self, partition: &[u32], order: &[v1::SortColumn], [start, end]: [u64; 2]) {
-        self.order(order);
+    fn ranks(&mut self, partition: &[u32], [start, end]: [u64; 2]) {
         self.key("partition key", partition);
         self.text("range of ranks", &format!("{start} to {end}"));
     }
@@ -192,7 +180,13 @@ impl Subject {
     fn pattern(&mut self, spec: &v1::MatchRecognize) -> Result<()> {
         self.key("partition key", &spec.partition_columns);
         self.times(&[&[spec.time_column]]);
-        self.order(&spec.order);
+        for key in &spec.order {
+            self.key("order", &[key.column]);
+            self.text(
+                "direction",
+                &format!("{} {}", key.descending, key.nulls_first),
+            );
+        }
         self.text("variable to skip to", &spec.skip_variable);
         let row = self.used(0, &Vec::from_iter(0..self.input(0).len() as u32));
         let values = match_values(&row, spec)?;

@@ -1,11 +1,10 @@
 //! The remedies for state that an earlier release has planned in another way.
 
 use weir_common::problem::{Action, Remedy};
-use weir_common::settings::{CDC_EVENTS_DUPLICATE, NON_DETERMINISTIC_UPDATES, UPSERT_MATERIALIZE};
-use weir_dataflow::schema::decode_schema;
+use weir_common::settings::{CDC_EVENTS_DUPLICATE, NON_DETERMINISTIC_UPDATES};
 use weir_layout::compare::Refusal;
 use weir_layout::describe::find;
-use weir_layout::tables::{BATCH_DETAIL, PACKED_ROW};
+use weir_layout::tables::BATCH_DETAIL;
 use weir_proto::v1::operator::Kind;
 use weir_proto::v1::{self, BatchPlan};
 
@@ -71,65 +70,27 @@ pub(super) fn add_normalization(
 
 /// Earlier releases planned some queries incorrectly, so an unchanged script can have other operators now.
 pub(super) fn add_migration(
-    refusal: Refusal,
+    mut refusal: Refusal,
     graph: &v1::JobGraph,
-    manifest: &v1::Manifest,
     matching: &Matching,
 ) -> Refusal {
+    if !matching.has_graph {
+        refusal += "\nthe snapshot is from a release before 0.4.0 and has no plan to compare an edit with; restore it with the \
+                    unchanged script first, and edit from a new snapshot";
+    }
     if !matching.is_earlier {
         return refusal;
     }
-    let mut untaken = (manifest.descriptions.iter())
-        .filter(|old| matching.successor(&old.operator_uid).is_none());
-    let operators = || graph.vertices.iter().flat_map(|vertex| &vertex.chain);
-    let is_new = |operator: &&v1::Operator| matching.predecessor(&operator.uid).is_none();
-    let has_new = |is: fn(&v1::Operator) -> bool| operators().filter(is_new).any(is);
-    let stores_rows =
-        has_new(|it| matches!(&it.kind, Some(Kind::ChangelogNormalize(spec)) if !spec.captured));
-    let looks_up = operators().any(|it| matches!(it.kind, Some(Kind::LookupJoin(_))));
-    let correction = |cause: &str, other_way: &str| {
-        format!(
-            "if the script is unchanged since Weir 0.3.0, which {cause}, a backfill corrects its results; keep all state \
-             and the old behavior by {other_way}running COMPILE PLAN with 0.3.0 and starting that plan from the snapshot"
-        )
-    };
-    let remedy = if stores_rows && looks_up {
-        let other_way = format!("setting '{NON_DETERMINISTIC_UPDATES}' to 'IGNORE', or by ");
-        correction("stored no looked-up rows", &other_way)
-    } else if has_new(joins_correlated_subquery) {
-        correction(
-            "lost the results of correlated aggregates without a match",
-            "",
-        )
-    } else if !matching.has_graph
-        && untaken.any(|old| {
-            old.tables
-                .iter()
-                .any(|table| table.name.contains(PACKED_ROW))
-        })
-    {
-        format!(
-            "Weir 0.1.0 kept the rows of more sinks; if its script is unchanged, set '{UPSERT_MATERIALIZE}' to 'FORCE'"
-        )
+    let operators = graph.vertices.iter().flat_map(|vertex| &vertex.chain);
+    let mut kinds = operators.flat_map(|operator| &operator.kind);
+    // Release 0.3.0 stored no looked-up rows.
+    let other_way = if kinds.any(|kind| matches!(kind, Kind::LookupJoin(_))) {
+        format!("setting '{NON_DETERMINISTIC_UPDATES}' to 'IGNORE', or by ")
     } else {
-        "if the script is unchanged, keep all state by running COMPILE PLAN with the release that planned the job, and \
-         starting that plan from the snapshot"
-            .to_owned()
+        String::new()
     };
-    if matching.has_graph {
-        return format!("{refusal}\n{remedy}");
-    }
     format!(
-        "{refusal}\nthe snapshot is from a release before 0.4.0 and has no plan to compare an edit with; restore it with the \
-         unchanged script first, and edit from a new snapshot\n{remedy}"
+        "{refusal}\nif the script is unchanged, this release plans it differently to correct its results, and a backfill applies that; \
+         keep all state and the old behavior by {other_way}running COMPILE PLAN with 0.3.0, or the release that planned the job, and starting that plan from the snapshot"
     )
-}
-
-/// UIDs keep the names of the columns that a correlation reads from changing.
-fn joins_correlated_subquery(operator: &v1::Operator) -> bool {
-    matches!(operator.kind, Some(Kind::Join(_)))
-        && decode_schema(&operator.output_schema).is_ok_and(|schema| {
-            let mut fields = schema.fields().iter();
-            fields.any(|field| field.name().starts_with("$outer"))
-        })
 }

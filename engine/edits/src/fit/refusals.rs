@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use weir_connectors_api::ConnectorRegistry;
 use weir_layout::compare::Refusal;
-use weir_layout::describe::find;
 use weir_proto::v1;
 
 use super::parts::{has_state, involves_hosted_operators, lost};
@@ -80,7 +79,6 @@ pub(super) fn refuse_lost_state(
     graph: &v1::JobGraph,
     manifest: &v1::Manifest,
     matching: &Matching,
-    wanted: &[v1::OperatorDescription],
 ) -> Result<(), Refusal> {
     let stateful = lost(manifest, matching).map(|it| (&it.operator_name, &it.operator_uid));
     let incompatible = manifest.descriptions.iter().filter(|old| {
@@ -103,8 +101,7 @@ pub(super) fn refuse_lost_state(
             (None, None) if matching.follows_replaced(uid) => {}
             (None, None) => refusals.push(format!(
                 "there is state of operator '{name}' (uid {uid}), which the job does not \
-                 have; {WAY_TO_DROP}{}",
-                matching.closest_match(find(&manifest.descriptions, uid), wanted)
+                 have; {WAY_TO_DROP}"
             )),
         }
     }

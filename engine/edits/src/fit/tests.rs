@@ -93,20 +93,6 @@ fn state_that_nobody_takes_is_refused_by_name_unless_allowed() {
 }
 
 #[test]
-fn the_operator_that_may_have_been_meant_is_compared() {
-    let job = two_vertices();
-    let mut snapshot = manifest(&[("gone", "numbers"), ("uid-2", "operator 2")]);
-    snapshot.descriptions = vec![description("gone", "source")];
-    snapshot.descriptions[0].detail = "kafka".to_owned();
-    let refusal = fit(&job, snapshot, false).unwrap_err().message;
-    assert!(refusal.contains("'numbers' (uid gone)"), "{refusal}");
-    assert!(
-            refusal.contains("The closest match is operator 'operator 1' (uid uid-1): incompatible state: the state has [kafka]"),
-            "{refusal}"
-        );
-}
-
-#[test]
 fn another_number_of_key_groups_is_refused_with_the_way_out() {
     let mut snapshot = manifest(&[("uid-1", "operator 1")]);
     snapshot.max_parallelism = 64;

@@ -7,7 +7,7 @@ use weir_proto::v1::operator::Kind;
 
 use super::Context;
 use crate::definition::{Cause, Doubt};
-use crate::parameters::{FALLIBLE_INPUT, Parameter, Parameters};
+use crate::parameters::{FALLIBLE_INPUT, Parameter, Parameters, REQUIRED_COLUMNS};
 use crate::stage::Stage;
 
 /// A parameter that has changed, although no rule proves that harmless.
@@ -78,8 +78,8 @@ fn between(old: &Parameters, new: &Parameters, owner: &str) -> Vec<Difference> {
         let parameter = is.or(was)?;
         let is_harmless = match was.zip(is) {
             Some((was, is)) => was.values == is.values,
-            // The setting of the dead-letter table reports that it was added or removed.
-            None if parameter.is_of_column || name == FALLIBLE_INPUT => true,
+            // These come and go with a tolerance.
+            None if [FALLIBLE_INPUT, REQUIRED_COLUMNS].contains(&name.as_str()) => true,
             None => is_tolerance(parameter) && !was_tolerant,
         };
         let impact = parameter.impact;

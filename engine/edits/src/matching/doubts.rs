@@ -99,10 +99,6 @@ fn of_step(context: &Context<'_>, old: usize, new: usize) -> Result<Vec<Doubt>> 
     let mut doubts = differences::of_paths(context, [&[old], &[new]], &owner);
     let decoding = decoding::compare((was, context.previous.is_earlier), is, context.connectors)?;
     doubts.extend(decoding.records);
-    for column in decoding.columns {
-        let reason = format!("the type of a column of {owner} has changed");
-        doubts.extend(column.is_refined.then(|| Doubt::new(Cause::Values, reason)));
-        doubts.extend(column.doubt);
-    }
+    doubts.extend(decoding.columns.into_iter().flatten());
     Ok(doubts)
 }

@@ -1,12 +1,11 @@
 //! Follows edits that change which rows are late to the operators that have already passed these rows' times.
 
 use arrow::temporal_conversions::timestamp_ms_to_datetime;
-use weir_dataflow::state::{EVENT_TIME_LIST, LATENESS_LIST, event_time};
-use weir_proto::v1;
+use weir_dataflow::state::{EVENT_TIME_LIST, event_time};
 use weir_proto::v1::operator::Kind;
 
 use super::previous::Old;
-use super::{Context, Findings, Objection};
+use super::{Context, Findings};
 use crate::stage::Stage;
 
 /// Whether an operator drops rows that are older than its watermark.
@@ -31,13 +30,6 @@ pub(super) fn follow(
     findings: &mut Findings,
 ) {
     let mut reasons = std::mem::take(&mut findings.late_rows);
-    if old.is_some_and(|old| reopens_windows(context, stage, old)) {
-        findings.objections.push(Objection {
-            operator: stage.operator.name.clone(),
-            reason: "its allowed lateness is higher, and the state of Weir 0.2.0 does not say which windows were removed, unless the unchanged job runs first".to_owned(),
-            change: None,
-        });
-    }
     let inherited = stage
         .feeds()
         .filter_map(|(_, feed)| context.late_rows.get(&feed.from));
@@ -46,7 +38,8 @@ pub(super) fn follow(
         context.late_rows.insert(stage.index, reasons);
         return;
     };
-    let lists = parts(context.manifest, old.uid())
+    let lists = (context.manifest.operators.iter())
+        .filter(|part| part.operator_uid == old.uid())
         .flat_map(|part| &part.states)
         .filter(|list| list.name == EVENT_TIME_LIST);
     let time = event_time(lists.flat_map(|list| &list.items)).and_then(timestamp_ms_to_datetime);
@@ -58,27 +51,4 @@ pub(super) fn follow(
     findings.limitations.extend(reasons.iter().map(|reason| {
         format!("the results of '{name}' are exact only after {time}, because {reason}")
     }));
-}
-
-fn parts<'a>(
-    manifest: &'a v1::Manifest,
-    uid: &'a str,
-) -> impl Iterator<Item = &'a v1::OperatorSnapshot> {
-    manifest
-        .operators
-        .iter()
-        .filter(move |part| part.operator_uid == uid)
-}
-
-/// Whether the allowed lateness was raised, although the state does not say which windows were removed.
-fn reopens_windows(context: &Context<'_>, stage: &Stage<'_>, old: &Old<'_>) -> bool {
-    let [was, is] = [&old.stage.kind, &stage.kind].map(|kind| match kind {
-        Kind::WindowAggregate(spec) => spec.firing.map_or(0, |firing| firing.allowed_lateness_ms),
-        _ => 0,
-    });
-    // State that is derived from a running job's plan has no lists at all.
-    was < is
-        && parts(context.manifest, old.uid()).any(|part| {
-            !part.states.is_empty() && part.states.iter().all(|list| list.name != LATENESS_LIST)
-        })
 }

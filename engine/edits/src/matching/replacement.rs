@@ -29,6 +29,7 @@ pub(super) fn replaced<'a>(
     });
     let label = match &stage.kind {
         Kind::WindowAggregate(_) => "window",
+        Kind::Rank(_) | Kind::WindowRank(_) | Kind::Sort(_) => "order",
         _ if stage.inputs.len() > 1 => "type",
         _ => "definition",
     };

@@ -192,17 +192,15 @@ impl Check<'_> {
     }
 
     fn feed(&mut self, context: &Context<'_>, old: &Feed, feed: &Feed) {
-        let is_refined = feed.has_refined_filter();
-        for doubt in feed.doubts.iter().filter(|_| !is_refined) {
+        for doubt in &feed.doubts {
             self.doubt(doubt, feed.is_updating);
         }
-        if feed.conditions == old.conditions && feed.has_steps_of(old) && !is_refined {
+        if feed.conditions == old.conditions && feed.has_steps_of(old) {
             return;
         }
         let is_implied = |new: &Definition| old.filters.iter().any(|old| implies(old, new));
         // A LEFT lookup drops no row, and neither does the removal of any lookup.
-        let is_narrower = is_refined
-            || !feed.filters.iter().all(is_implied)
+        let is_narrower = !feed.filters.iter().all(is_implied)
             || other_steps(context.flow, feed, old).any(|kind| kind != Some(v1::JoinKind::Left))
             || other_steps(&context.previous.flow, old, feed).any(|kind| kind.is_none());
         if feed.is_updating && is_narrower {
@@ -230,7 +228,7 @@ impl Check<'_> {
             let mut fields = self.before.fields.iter();
             let namesake = fields.position(|old| old.name() == self.input.fields[at].name());
             let is_kept = namesake.is_none_or(|namesake| namesake == from);
-            (is_kept && !self.input.columns[at].is_refined).then_some(from as u32)
+            is_kept.then_some(from as u32)
         });
         if key.collect::<Option<BTreeSet<u32>>>() != Some(was.primary_key.iter().copied().collect())
         {
@@ -252,7 +250,7 @@ impl Check<'_> {
         }
         // The written rows have the values under their previous name.
         let namesake = before.fields.iter().position(|old| old.name() == name);
-        let is_same = matches!(origin, Origin::Same(_)) && !column.is_refined;
+        let is_same = matches!(origin, Origin::Same(_));
         if is_same && let Some(doubt) = &column.doubt {
             let is_key = self.is_updating && self.sink.primary_key.contains(&(at as u32));
             self.doubt(doubt, is_key || self.needs_whole_rows);
@@ -261,16 +259,10 @@ impl Check<'_> {
             return;
         }
         if let Some(was) = namesake.map(|from| before.columns[from].text()) {
-            let change = if origin == Origin::Same(at) && column.is_refined {
-                let reason =
-                    format!("column '{name}' has other values, because a type has changed");
-                Change::Values(Doubt::new(Cause::Values, reason))
-            } else {
-                Change::Expression {
-                    column: format!("'{name}'"),
-                    was: was.to_owned(),
-                    is: column.text().to_owned(),
-                }
+            let change = Change::Expression {
+                column: format!("'{name}'"),
+                was: was.to_owned(),
+                is: column.text().to_owned(),
             };
             let is_changed = matches!(origin, Origin::Changed(_));
             if is_changed && self.is_updating && column.past.is_missing() && was != "NULL" {

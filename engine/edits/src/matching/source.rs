@@ -23,8 +23,8 @@ pub(super) fn compare(
             decoding::compare((was, context.previous.is_earlier), is, context.connectors)?;
         stage.doubts.extend(decoding.records);
         let read = stage.inputs.iter_mut().flat_map(|input| &mut input.columns);
-        for (column, decoded) in read.zip(decoding.columns) {
-            (column.is_refined, column.doubt) = (decoded.is_refined, decoded.doubt);
+        for (column, doubt) in read.zip(decoding.columns) {
+            column.doubt = doubt;
         }
     }
     origins(old.description, new, &mut findings);

@@ -185,10 +185,7 @@ impl Check<'_, '_> {
         for (_, feed, old) in pair.feeds.of(stage) {
             let has_past = context.continuing.contains(&feed.from);
             match old {
-                Some(old) if old.conditions == feed.conditions && !feed.has_refined_filter() => {}
-                Some(old) if old.conditions == feed.conditions && !feed.is_updating => {
-                    limitations.push(format!("the filter or join before '{name}' sees the new precision only in new rows"));
-                }
+                Some(old) if old.conditions == feed.conditions => {}
                 Some(old) => {
                     has_new_filter |= !feed.conditions.is_subset(&old.conditions);
                     refiltered.push(feed.is_updating);
@@ -231,15 +228,9 @@ impl Check<'_, '_> {
                 let was_used = |from| {
                     Column::new(&old.stage, &old.template, &old.subject, (input, from)).is_used
                 };
-                let definition = &mut self.stage.inputs[input].columns[at];
                 match *origin {
-                    Origin::Same(_) if column.is_used && definition.is_refined => {
-                        definition.doubt = None;
-                        self.other_values(&column, true);
-                    }
                     Origin::Same(_) if column.is_used => self.doubted_values(&column),
                     Origin::Changed(from) if column.is_used && was_used(from) => {
-                        let is = definition.text().to_owned();
                         let name = self.stage.inputs[input].fields[at].name();
                         self.findings.changes.push(Change::Expression {
                             column: if is_generated(name) {
@@ -248,9 +239,9 @@ impl Check<'_, '_> {
                                 column.label.clone()
                             },
                             was: old.stage.inputs[input].columns[from].text().to_owned(),
-                            is,
+                            is: self.stage.inputs[input].columns[at].text().to_owned(),
                         });
-                        self.other_values(&column, false);
+                        self.edited(&column);
                     }
                     Origin::New if column.is_whole && !self.is_aggregation() => self.added(&column),
                     _ => {}
@@ -272,7 +263,7 @@ impl Check<'_, '_> {
         matches!(self.stage.kind, Kind::Rank(_) | Kind::OverAggregate(_))
     }
 
-    /// Whether a retraction with another value in this column would miss its row.
+    /// Whether a retraction with another value in this column would miss its row. Unless `is_certain`, the user may know better.
     fn breaks_retractions(&self, column: &Column, is_certain: bool) -> bool {
         let has_old_values = self.stage.inputs[column.input].columns[column.at].past == Past::Kept;
         match retraction(self.stage, column.input) {
@@ -286,10 +277,10 @@ impl Check<'_, '_> {
         }
     }
 
-    /// The same record now gives another value in a column. Unless `is_certain`, the user may know better.
-    fn other_values(&mut self, column: &Column, is_certain: bool) {
+    /// The column has another expression.
+    fn edited(&mut self, column: &Column) {
         let (name, label) = (self.stage.operator.name.clone(), &column.label);
-        if self.breaks_retractions(column, is_certain) {
+        if self.breaks_retractions(column, false) {
             self.refusals.push(format!(
                 "column {label} of its updating input has other values now, so retractions would not match the stored ones"
             ));
@@ -311,11 +302,6 @@ impl Check<'_, '_> {
     fn added(&mut self, column: &Column) {
         let (name, label) = (self.stage.operator.name.clone(), &column.label);
         let input = &self.stage.inputs[column.input];
-        if !input.fields[column.at].is_nullable() {
-            self.refusals.push(format!(
-                "new column {label} is NOT NULL, but the stored rows have no value for it; declare it nullable"
-            ));
-        }
         let is_matched = input.columns[column.at].past == Past::Null;
         let is_mismatched = match retraction(self.stage, column.input) {
             Retraction::None => false,

@@ -1,6 +1,6 @@
 //! The parameters of sources, lookup tables and sinks.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use arrow::datatypes::{Field, Schema};
 use weir_common::impact::{Impact, Rule};
@@ -13,10 +13,12 @@ use weir_proto::v1;
 use weir_proto::v1::sink::LengthEnforcer;
 
 use super::values::Parameters;
-use crate::decoding;
 use crate::definition::of_expression;
 use crate::meaning::{at, decode, read_columns, source_columns};
 use crate::stored::HASHED;
+
+/// The parameter of a sink that drops the rows with NULL in these.
+pub(crate) const REQUIRED_COLUMNS: &str = "the list of NOT NULL columns";
 
 const FROM_NOW_ON: Impact = Impact::Results(Rule::FromNowOn);
 
@@ -63,12 +65,12 @@ pub(super) fn source(
     connectors: ConnectorRegistry,
     recorded: &mut Parameters,
 ) -> Result<()> {
-    let impact = |key: &str, declared: DeclaredOption| {
-        if decoding::covers(source, key) {
-            Impact::Results(Rule::Compared)
-        } else {
-            declared.read
+    // Only `false` is a tolerance.
+    let impact = |key: &str, declared: DeclaredOption| match source.options.get(key) {
+        Some(value) if key.ends_with("lossless") && value.eq_ignore_ascii_case("true") => {
+            Impact::UNKNOWN
         }
+        _ => declared.read,
     };
     let table = Table {
         connector: &source.connector,
@@ -135,6 +137,11 @@ pub(super) fn sink(
     for name in partitions.into_values() {
         recorded.add("Sink.partitioning", Impact::UNKNOWN, name);
     }
+    if sink.drop_null_rows {
+        let required = (sink.not_null.iter()).filter_map(|at| schema.fields().get(*at as usize));
+        let names = BTreeSet::from_iter(required.map(|field| field.name()));
+        recorded.add(REQUIRED_COLUMNS, Impact::UNKNOWN, names);
+    }
     for (at, field) in (0..).zip(schema.fields()) {
         sink_column(sink, at, field, recorded);
     }
@@ -178,12 +185,6 @@ fn sink_column(sink: &v1::Sink, at: u32, field: &Field, recorded: &mut Parameter
             FROM_NOW_ON,
             key,
         );
-    }
-    if sink.drop_null_rows {
-        let name = format!("the NOT NULL constraint of column '{name}'");
-        if let Some(parameter) = recorded.add(name, Impact::UNKNOWN, sink.not_null.contains(&at)) {
-            parameter.is_of_column = true;
-        }
     }
     if sink.length_enforcer() == LengthEnforcer::TrimPad
         && (type_name.contains("CHAR(") || type_name.contains("BINARY("))

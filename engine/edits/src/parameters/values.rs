@@ -12,8 +12,6 @@ pub(crate) struct Parameter {
     /// One for each occurrence.
     pub values: Vec<Digest>,
     pub impact: Impact,
-    /// It describes a column, and is compared only if both versions have that.
-    pub is_of_column: bool,
 }
 
 /// By "setting 'KEY'", "option 'KEY'" or "MESSAGE.FIELD". Those with their default are left out.
@@ -21,23 +19,16 @@ pub(crate) struct Parameter {
 pub(crate) struct Parameters(pub BTreeMap<String, Parameter>);
 
 impl Parameters {
-    /// Ignores what needs no comparison, and returns `None` then.
-    pub fn add(
-        &mut self,
-        name: impl Into<String>,
-        impact: Impact,
-        value: impl Hash,
-    ) -> Option<&mut Parameter> {
-        if !is_recorded(impact) {
-            return None;
+    /// Ignores what needs no comparison.
+    pub fn add(&mut self, name: impl Into<String>, impact: Impact, value: impl Hash) {
+        if is_recorded(impact) {
+            let values = Vec::new();
+            let parameter = self
+                .0
+                .entry(name.into())
+                .or_insert(Parameter { values, impact });
+            parameter.values.push(digest(&value));
         }
-        let parameter = self.0.entry(name.into()).or_insert(Parameter {
-            values: Vec::new(),
-            impact,
-            is_of_column: false,
-        });
-        parameter.values.push(digest(&value));
-        Some(parameter)
     }
 }
 

@@ -327,7 +327,7 @@ fn a_column_is_also_defined_by_its_format() {
             (
                 BY_BUYER,
                 ("'debezium-json'", "'canal-json'"),
-                "decoded as [canal-json]",
+                "option 'format' of table 'orders'",
             ),
         ],
     );
@@ -346,7 +346,7 @@ fn a_column_is_also_defined_by_its_format() {
                 ("'csv'", "'csv', 'csv.ignore-first-line' = 'true'"),
                 "ignore-first-line",
             ),
-            (longest, ("'csv'", "'json'"), "decoded as [json]"),
+            (longest, ("'csv'", "'json'"), "option 'format'"),
         ],
     );
     check(
