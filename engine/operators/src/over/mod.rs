@@ -14,7 +14,7 @@ mod running;
 mod steps;
 
 use arrow::array::{ArrayRef, BooleanArray, RecordBatch, UInt32Array};
-use arrow::compute::{filter_record_batch, take_record_batch};
+use arrow::compute::{filter_record_batch, take_arrays, take_record_batch};
 use arrow::datatypes::{DataType, SchemaRef};
 use weir_dataflow::key::KeyEncoder;
 use weir_dataflow::{Batch, Error, OpenContext, OperatorStates, Result};
@@ -27,7 +27,7 @@ use crate::input::{check_kinds, schemas};
 use crate::late::LateRows;
 use crate::progress::Progress;
 use crate::state::{
-    BatchKeys, Context, KeyedOperator, State, Table, TimeBuffer, TimerSource, rows_of,
+    self, BatchKeys, Context, KeyedOperator, State, Table, TimeBuffer, TimerSource, rows_of,
 };
 use crate::window::millis;
 use bounded::Bounded;
@@ -46,10 +46,21 @@ pub struct Over {
     frames: Frames,
     /// In event time.
     pending: Option<TimeBuffer>,
+    /// Whether all peers have the results of the last one, as they do in a RANGE frame without ranks.
+    shares_results: bool,
+    many_peers: Option<ManyPeers>,
     progress: Progress,
     late: LateRows,
     failed: FailedRows,
     keys: BatchKeys,
+}
+
+/// Peers that exceed a page. They have been counted, and are being emitted.
+struct ManyPeers {
+    rows: state::Steps,
+    /// The results of the last one, and its error.
+    results: Vec<ArrayRef>,
+    overflow: Option<String>,
 }
 
 enum Frames {
@@ -123,6 +134,11 @@ impl KeyedOperator for Over {
             arguments: declared.arguments.indexes().to_vec(),
             frames,
             pending,
+            shares_results: !spec.rows
+                && Shared::of(&spec.calls)
+                    .iter()
+                    .all(|it| *it == Shared::Aggregate),
+            many_peers: None,
             progress: Progress::restore(context)?,
             late: LateRows::new(&context.info),
             failed: FailedRows::new(&context.info),
@@ -158,11 +174,9 @@ impl KeyedOperator for Over {
         if self.pending.is_some() {
             return self.wait(batch.data(), self.time_column, &mut context.state);
         }
-        self.emit(
-            batch.data(),
-            &vec![context.now_ms; batch.num_rows()],
-            context,
-        )?;
+        let times = vec![context.now_ms; batch.num_rows()];
+        let (results, overflows) = self.results(batch.data(), &times, &mut context.state)?;
+        self.emit(batch.data(), results, &overflows, context)?;
         self.expire(context.now_ms, &mut context.state)
     }
 
@@ -175,17 +189,33 @@ impl KeyedOperator for Over {
             let is_within_step = pending.has_due_rows();
             context.repeat_watermark = is_within_step || step_ms < watermark_ms;
             if let Some(rows) = rows {
-                self.emit(
-                    &rows,
-                    millis(rows.column(self.time_column))?.values(),
-                    context,
-                )?;
+                self.emit_due(rows, context)?;
             }
             if !is_within_step {
                 self.expire(step_ms, &mut context.state)?;
             }
         }
         Ok(watermark_ms)
+    }
+
+    fn has_more(&self) -> bool {
+        self.many_peers.is_some()
+    }
+
+    fn emit_more(&mut self, context: &mut Context<'_>) -> Result<()> {
+        let Some(mut peers) = self.many_peers.take() else {
+            return Ok(());
+        };
+        let rows = peers.rows.next(&context.state)?;
+        let results = take_arrays(
+            &peers.results,
+            &UInt32Array::from_value(0, rows.num_rows()),
+            None,
+        )?;
+        let overflows = (0..rows.num_rows()).filter_map(|row| Some((row, peers.overflow.clone()?)));
+        self.emit(rows.data(), results, &overflows.collect(), context)?;
+        self.many_peers = (!peers.rows.is_empty()).then_some(peers);
+        Ok(())
     }
 
     fn snapshot(&mut self, lists: &mut OperatorStates, _: &mut Context<'_>) -> Result<()> {
@@ -210,11 +240,41 @@ fn in_order(rows: RecordBatch, time: usize) -> Result<RecordBatch> {
 }
 
 impl Over {
-    /// Rows with their results.
-    fn emit(&mut self, rows: &RecordBatch, times: &[i64], context: &mut Context<'_>) -> Result<()> {
-        if rows.num_rows() == 0 {
-            return Ok(());
+    /// Emits rows that the watermark has passed, or counts them if they are too many peers for that.
+    fn emit_due(&mut self, rows: RecordBatch, context: &mut Context<'_>) -> Result<()> {
+        let state = &mut context.state;
+        let mut steps = state::Steps::of(rows.clone(), &self.encoder, state)?;
+        let mut part = if self.shares_results {
+            steps.next(state)?.data().clone()
+        } else {
+            rows.clone()
+        };
+        loop {
+            let times = millis(part.column(self.time_column))?;
+            let (results, mut overflows) = self.results(&part, times.values(), state)?;
+            if part.num_rows() == rows.num_rows() {
+                return self.emit(&rows, results, &overflows, context);
+            }
+            if steps.is_empty() {
+                let last = part.num_rows() - 1;
+                self.many_peers = Some(ManyPeers {
+                    rows: state::Steps::of(rows, &self.encoder, state)?,
+                    results: Vec::from_iter(results.iter().map(|it| it.slice(last, 1))),
+                    overflow: overflows.remove(&last),
+                });
+                return Ok(());
+            }
+            part = steps.next(state)?.data().clone();
         }
+    }
+
+    /// Counts rows, and returns the calls' results for them.
+    fn results(
+        &mut self,
+        rows: &RecordBatch,
+        times: &[i64],
+        state: &mut State<'_>,
+    ) -> Result<(Vec<ArrayRef>, Overflows)> {
         self.keys.encode(&self.encoder, rows)?;
         let arguments = rows.project(&self.arguments)?;
         let input = Rows {
@@ -224,17 +284,27 @@ impl Over {
         let mut overflows = Overflows::new();
         let results = match &mut self.frames {
             Frames::Running(running) => {
-                running.process(&input, &mut self.keys, &mut context.state, &mut overflows)?
+                running.process(&input, &mut self.keys, state, &mut overflows)?
             }
             Frames::Bounded(bounded) => {
-                bounded.process(&input, &mut self.keys, &mut context.state, &mut overflows)?
+                bounded.process(&input, &mut self.keys, state, &mut overflows)?
             }
         };
-        context.state.weigh_results(&self.keys.hashes, &results);
+        state.weigh_results(&self.keys.hashes, &results);
+        Ok((results, overflows))
+    }
+
+    fn emit(
+        &self,
+        rows: &RecordBatch,
+        results: Vec<ArrayRef>,
+        overflows: &Overflows,
+        context: &mut Context<'_>,
+    ) -> Result<()> {
         let columns: Vec<ArrayRef> = rows.columns().iter().cloned().chain(results).collect();
         let data = rows_of(&self.output, columns, rows.num_rows())?;
         let results = rows.num_columns()..data.num_columns();
-        let data = self.failed.fitting(data, results, &overflows)?;
+        let data = self.failed.fitting(data, results, overflows)?;
         context.out.emit(Batch::inserts(data))
     }
 

@@ -48,7 +48,7 @@ pub use join::{Due, JoinTable, NONE, Pages, Side};
 pub use keys::BatchKeys;
 pub use operator::{Context, Keyed, KeyedOperator, TimerSource};
 pub use rows::{RowCodec, RowId, RowTable, rows_of};
-pub use steps::{Cost, Paging};
+pub use steps::{Cost, Paging, Steps};
 pub use timers::Timers;
 pub use values::{Scan, Value, ValueTable};
 

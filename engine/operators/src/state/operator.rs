@@ -263,8 +263,7 @@ impl<O: KeyedOperator> Keyed<O> {
             return Ok(());
         };
         self.run(runtime, |operator, context| {
-            let end = steps.end(context.state.protocol);
-            operator.process(input, steps.take(end)?, context)
+            operator.process(input, steps.next(&context.state)?, context)
         })?;
         if !steps.is_empty() {
             self.waiting.push_front((input, steps));

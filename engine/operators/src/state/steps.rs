@@ -1,11 +1,11 @@
 //! Divides rows into steps, each of which loads and emits about a page.
 
 use ahash::AHashSet;
-use arrow::array::UInt32Array;
+use arrow::array::{RecordBatch, UInt32Array};
 use weir_dataflow::key::KeyEncoder;
 use weir_dataflow::{Batch, Result, RowKind};
 
-use super::backend::Protocol;
+use super::backend::{Protocol, State};
 
 /// How the bytes that an operator loads and emits for some rows follow from the weights of their keys.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -32,20 +32,20 @@ pub struct Paging {
 }
 
 /// A batch, of which some first rows have been processed.
-pub(super) struct Steps {
-    pub batch: Batch,
+pub struct Steps {
+    pub(super) batch: Batch,
     /// The hash of each row's key. Empty if the batch is one step.
-    pub hashes: Vec<u64>,
+    pub(super) hashes: Vec<u64>,
     /// The size of each row, for [`Cost::Growing`].
     sizes: Vec<usize>,
     every_change: bool,
-    start: usize,
+    pub(super) start: usize,
     /// The keys of the current step.
     seen: AHashSet<u64>,
 }
 
 impl Steps {
-    pub fn new(
+    pub(super) fn new(
         batch: Batch,
         key: Option<&KeyEncoder>,
         every_change: bool,
@@ -68,12 +68,23 @@ impl Steps {
         })
     }
 
+    /// For rows that the operator has buffered.
+    pub fn of(rows: RecordBatch, key: &KeyEncoder, state: &State<'_>) -> Result<Self> {
+        Self::new(Batch::inserts(rows), Some(key), false, state.protocol)
+    }
+
+    /// The rows of the next step.
+    pub fn next(&mut self, state: &State<'_>) -> Result<Batch> {
+        let end = self.end(state.protocol);
+        self.take(end)
+    }
+
     pub fn is_empty(&self) -> bool {
         self.start == self.batch.num_rows()
     }
 
     /// Where the next step ends.
-    pub fn end(&mut self, protocol: &Protocol) -> usize {
+    pub(super) fn end(&mut self, protocol: &Protocol) -> usize {
         let (mut page, mut grown) = (protocol.page(), 0);
         self.seen.clear();
         let overflows = |row: &usize| {
@@ -104,7 +115,7 @@ impl Steps {
     }
 
     /// The next rows, up to `end`.
-    pub fn take(&mut self, end: usize) -> Result<Batch> {
+    pub(super) fn take(&mut self, end: usize) -> Result<Batch> {
         let start = std::mem::replace(&mut self.start, end);
         if self.every_change || end - start == self.batch.num_rows() {
             return Ok(self.batch.slice(start, end - start));

@@ -28,6 +28,8 @@ pub struct Case {
     pub inputs: usize,
     pub output: SchemaRef,
     pub keys: usize,
+    /// The time between two small rows.
+    pub step_ms: i64,
     /// The number of rows in the result, after retractions.
     pub rows: usize,
 }
@@ -51,6 +53,7 @@ fn case(kind: Kind, output: &str, rows_per_key: usize) -> Case {
         inputs: 1,
         output: columns(output),
         keys: KEYS,
+        step_ms: 1,
         rows: KEYS * rows_per_key,
     }
 }
@@ -234,6 +237,18 @@ fn over() -> Vec<Case> {
     vec![
         first(true, None),
         first(false, None),
+        Case {
+            step_ms: 0,
+            ..first(false, None)
+        },
+        Case {
+            step_ms: 0,
+            ..first(false, Some(DAY_MS))
+        },
+        Case {
+            step_ms: 0,
+            ..over(over_spec(false, None, &["LISTAGG 2"]), "s")
+        },
         first(true, Some(1000)),
         first(false, Some(DAY_MS)),
         over(over_spec(true, None, &["LISTAGG 2"]), "s"),

@@ -244,8 +244,8 @@ fn run(case: &Case, seed: u64, budget: usize) -> Digest {
     small.sort_by_key(|(_, number)| random(*number));
     let rows = small
         .iter()
-        .zip(MIDDLE_MS + 1..)
-        .map(|((key, _), time_ms)| (*key, time_ms, "s".to_owned()));
+        .zip(0..)
+        .map(|((key, _), row)| (*key, MIDDLE_MS + 1 + row * case.step_ms, "s".to_owned()));
     subtask.process(0, batch(&Vec::from_iter(rows)));
     subtask.watermark(i64::MAX);
     subtask.call(|operator, context| operator.end_of_data(context));

@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 
 use arrow::array::{BooleanArray, RecordBatch, UInt32Array};
-use arrow::compute::{concat_batches, filter_record_batch, not};
-use weir_dataflow::{Batch, Error, OpenContext, Result};
+use arrow::compute::{concat_batches, filter_record_batch, not, take_record_batch};
+use weir_dataflow::{Error, OpenContext, Result};
 use weir_layout::tables::Batches;
 
 use super::BufferTable;
@@ -34,7 +34,7 @@ pub struct TimeBuffer {
     stepped_ms: Option<i64>,
     /// The rest of the rows that are due in this step.
     due: Option<Steps>,
-    /// Whether the rows of one key and time have to be in one page.
+    /// Whether the rows of one key and time have to be in one page, which they can then exceed.
     pub keeps_peers: bool,
 }
 
@@ -78,7 +78,7 @@ impl TimeBuffer {
                 .push(row as u32);
         }
         for (start, rows_of) in split {
-            let part = arrow::compute::take_record_batch(rows, &UInt32Array::from(rows_of))?;
+            let part = take_record_batch(rows, &UInt32Array::from(rows_of))?;
             self.table.add(self.newest(start), part);
         }
         Ok(())
@@ -148,9 +148,15 @@ impl TimeBuffer {
             let times = millis(due.batch.data().column(self.time_column))?;
             let peers = |row: usize| (times.value(row), due.hashes[row]);
             let last = peers(end - 1);
-            end += (end..times.len())
-                .take_while(|row| peers(*row) == last)
-                .count();
+            if peers(end) == last {
+                // The page ends before these peers, or has nothing else.
+                let before = (due.start..end).rfind(|row| peers(*row) != last);
+                let after = || (end..times.len()).find(|row| peers(*row) != last);
+                end = before
+                    .map(|row| row + 1)
+                    .or_else(after)
+                    .unwrap_or(times.len());
+            }
         }
         let rows = due.take(end)?.data().clone();
         self.due = (!due.is_empty()).then_some(due);
@@ -159,15 +165,18 @@ impl TimeBuffer {
 
     /// If the rows need several pages, peers are moved next to each other.
     fn steps(&self, rows: RecordBatch, state: &State<'_>) -> Result<Steps> {
-        let steps_of = |rows| Steps::new(rows, Some(self.table.keys()), false, state.protocol);
-        let mut steps = steps_of(Batch::inserts(rows))?;
+        let mut steps = Steps::of(rows, self.table.keys(), state)?;
         if !self.keeps_peers || steps.end(state.protocol) == steps.batch.num_rows() {
             return Ok(steps);
         }
         let times = millis(steps.batch.data().column(self.time_column))?;
         let mut order = Vec::from_iter(0..times.len() as u32);
         order.sort_by_key(|row| (times.value(*row as usize), steps.hashes[*row as usize]));
-        steps_of(steps.batch.take(&order.into())?)
+        Steps::of(
+            take_record_batch(steps.batch.data(), &order.into())?,
+            self.table.keys(),
+            state,
+        )
     }
 
     /// Removes and returns the rows up to a time. Rows of one time are in the order of their arrival.
