@@ -173,7 +173,7 @@ impl TimeBuffer {
         let mut order = Vec::from_iter(0..times.len() as u32);
         order.sort_by_key(|row| (times.value(*row as usize), steps.hashes[*row as usize]));
         Steps::of(
-            take_record_batch(steps.batch.data(), &order.into())?,
+            take_record_batch(steps.batch.data(), &UInt32Array::from(order))?,
             self.table.keys(),
             state,
         )
