@@ -28,7 +28,11 @@ pub(crate) fn changed<'a>(
 pub(crate) fn follow_renames(old: &mut v1::JobGraph, new: &v1::JobGraph) {
     let all = |graph: &v1::JobGraph| -> Fingerprints {
         let operators = graph.vertices.iter().flat_map(|vertex| &vertex.chain);
-        operators.flat_map(fingerprints).collect()
+        let kinds = operators.flat_map(|operator| &operator.kind);
+        let code = |own: &v1::PythonFunction| {
+            fingerprint(own).unwrap_or_else(|| (own.name.clone(), format!("{:?}", own.code)))
+        };
+        kinds.flat_map(Kind::python_functions).map(code).collect()
     };
     let (before, mut added) = (all(old), all(new));
     let mut removed = before.clone();

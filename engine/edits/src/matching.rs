@@ -515,9 +515,7 @@ impl<'a> Context<'a> {
                 let clause = format!("table '{}' receives only new changes", sink.table);
                 findings.gaps.push(clause);
                 let deletes = feeds.iter().any(|feed| self.retracts_earlier_rows(feed));
-                if reaches_old_sink && !self.matching.has_graph {
-                    objection = Some("its query is not the one that wrote the snapshot".to_owned());
-                } else if deletes && sink.primary_key.is_empty() && !keeps_no_rows(sink) {
+                if deletes && sink.primary_key.is_empty() && !keeps_no_rows(sink) {
                     objection = Some(sink::UNWRITTEN.to_owned());
                 }
             }

@@ -94,7 +94,12 @@ fn refusals(old: &v1::JobGraph, mut new: v1::JobGraph, directory: &Path) -> Vec<
         Some(refusal) => Some(refusal),
         None => {
             stored.descriptions = weir_edits::describe(old, CONNECTORS).unwrap();
-            stored.graph = weir_edits::stored_graph(old, CONNECTORS);
+            // The plans of development builds lack later corrections too.
+            let earlier = v1::JobGraph {
+                format_version: old.format_version.min(weir_proto::JOB_GRAPH_VERSION - 1),
+                ..old.clone()
+            };
+            stored.graph = weir_edits::stored_graph(&earlier, CONNECTORS);
             refusal(&new, &stored).map(|refusal| format!("the next savepoint: {refusal}"))
         }
     };

@@ -2,11 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use arrow::datatypes::Field;
 use weir_common::impact::Rule;
 use weir_dataflow::Result;
 use weir_dataflow::schema::decode_schema;
 use weir_layout::compare::{changes, check_operator};
 use weir_layout::tables::{Stored, has_undescribed_entries, running_calls, stored_calls};
+use weir_layout::types::sql_type;
 use weir_proto::v1::operator::Kind;
 use weir_proto::v1::{self, JoinKind};
 
@@ -166,6 +168,17 @@ impl Check<'_, '_> {
         }
     }
 
+    /// An operator fails on a stored NULL in a column that is NOT NULL.
+    fn nulls(&mut self, column: &Column, was: &Field) {
+        let required = |field: &Field| {
+            usize::from(!field.is_nullable()) + sql_type(field).matches("NOT NULL").count()
+        };
+        if required(was) < required(&self.stage.inputs[column.input].fields[column.at]) {
+            let reason = format!("column {} could be or contain NULL before", column.label);
+            self.doubt(Doubt::new(Cause::Redefinition, reason), true);
+        }
+    }
+
     fn doubted_values(&mut self, column: &Column) {
         let is_passed = passes_unstored_rows(self.stage, column.input);
         let own = &mut self.stage.inputs[column.input].columns[column.at].doubt;
@@ -229,7 +242,10 @@ impl Check<'_, '_> {
                     Column::new(&old.stage, &old.template, &old.subject, (input, from)).is_used
                 };
                 match *origin {
-                    Origin::Same(_) if column.is_used => self.doubted_values(&column),
+                    Origin::Same(from) if column.is_used => {
+                        self.nulls(&column, &old.stage.inputs[input].fields[from]);
+                        self.doubted_values(&column);
+                    }
                     Origin::Changed(from) if column.is_used && was_used(from) => {
                         let name = self.stage.inputs[input].fields[at].name();
                         self.findings.changes.push(Change::Expression {

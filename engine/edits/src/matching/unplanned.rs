@@ -6,24 +6,37 @@ use weir_layout::compare::{changes, check_operator};
 use weir_layout::describe::find;
 use weir_proto::v1;
 
-use super::{Context, Findings, Successor};
+use super::{Context, Findings, Objection, Successor};
 use crate::stage::Stage;
 use crate::wording::spelled_out;
 
 pub(super) const NOT_JUDGED: &str = "the snapshot is from a release before 0.4.0 and has no plan to compare with, \
     so the results are exact only if the script is unchanged";
 
-/// The stage's own UID if the snapshot has that, and whether the layouts fit.
+/// The UID in the snapshot, and whether the layouts fit. A sink commits what it has prepared, whatever feeds it now.
 pub(super) fn compare<'a>(
     context: &Context<'a>,
     stage: &Stage<'_>,
     new: &'a v1::OperatorDescription,
 ) -> Option<(&'a str, Findings)> {
     let (uid, mut findings) = (new.operator_uid.as_str(), Findings::default());
+    let (stored, successors) = (&context.manifest.descriptions, &context.matching.successors);
+    let is_same_sink = |old: &&v1::OperatorDescription| {
+        let is_taken = successors.contains_key(&old.operator_uid)
+            || find(context.wanted, &old.operator_uid).is_some();
+        old.kind == "sink" && old.operator_name == new.operator_name && !is_taken
+    };
     // The first snapshot format has no descriptions. Task managers compare its layouts.
-    let Some(old) = find(&context.manifest.descriptions, uid) else {
+    let Some(old) = find(stored, uid).or_else(|| stored.iter().find(is_same_sink)) else {
         return has_part(context.manifest, uid).then_some((uid, findings));
     };
+    findings
+        .objections
+        .extend((old.operator_uid != uid).then(|| Objection {
+            operator: new.operator_name.clone(),
+            reason: "its query is not the one that wrote the snapshot".to_owned(),
+            change: None,
+        }));
     let shown = |text: &str| spelled_out(text, stage);
     match check_operator(old, new) {
         Err(refusal) => findings.incompatible = Some(shown(&refusal)),
@@ -33,7 +46,7 @@ pub(super) fn compare<'a>(
     findings
         .added_accumulators
         .clone_from(&old.added_accumulators);
-    Some((uid, findings))
+    Some((&old.operator_uid, findings))
 }
 
 /// Rows can be in flight to any operator.

@@ -112,13 +112,15 @@ fn a_lookup_table_is_identified_by_its_location() {
     let swapped = ("shop INT, region INT", "region INT, shop INT");
     check(
         "from now on",
+        &[(appended, moved, named), (allowed, moved, named)],
+    );
+    check(
+        "refused",
         &[
-            (appended, moved, named),
-            (allowed, moved, named),
+            (updated, moved, "allow-changed-sources"),
             (appended, swapped, "shops.shop was field 1"),
         ],
     );
-    check("refused", &[(updated, moved, "allow-changed-sources")]);
     check(
         "exact",
         &[

@@ -199,8 +199,13 @@ fn edits_that_would_leave_wrong_rows_are_refused() {
         &[
             (having, ("> 100", "> 200"), "would stay"),
             (TOTALS, ("SUM(", "MAX("), "would replace"),
+            (TOTALS, ("(shop INT,", "(shop INT NOT NULL,"), "NULL before"),
             (heaviest, ("weight FLOAT", "weight DOUBLE"), "retractions"),
-            (dear, ("price FLOAT", "price DOUBLE"), "retractions"),
+            (
+                &format!("{NOT_NORMALIZED}{dear}"),
+                ("price FLOAT", "price DOUBLE"),
+                "retractions",
+            ),
             (
                 dear,
                 ("COUNT(*)", "COUNT(*) + SUM(seller)"),
@@ -245,6 +250,8 @@ fn accumulators_of_different_edits_are_not_combined() {
     let found = verdict(COUNTS, &edits);
     assert!(found.contains("counted different rows"), "{found}");
 }
+
+const NOT_NORMALIZED: &str = "SET 'table.exec.source.cdc-events-duplicate' = 'false';";
 
 const ALLOW_EXPRESSIONS: &str =
     "SET 'execution.state-recovery.allow-changed-expressions' = 'true';";
@@ -541,11 +548,15 @@ fn an_integer_that_did_not_fit_may_have_been_read_as_null() {
         "'debezium-json'",
         "'debezium-json', 'debezium-json.ignore-parse-errors' = 'true'",
     );
-    let found = verdict(BY_BUYER, &[lenient, ("buyer INT", "buyer BIGINT")]);
-    assert!(
-        found.starts_with("refused") && found.contains("read as NULL"),
-        "{found}"
-    );
+    // Only a normalizer retracts the value that was read before.
+    let raw = format!("{NOT_NORMALIZED}{BY_BUYER}");
+    for (insert, kind) in [(BY_BUYER, "from now on"), (&raw, "refused")] {
+        let found = verdict(insert, &[lenient, ("buyer INT", "buyer BIGINT")]);
+        assert!(
+            found.starts_with(kind) && found.contains("read as NULL"),
+            "{found}"
+        );
+    }
 }
 
 #[test]
