@@ -136,6 +136,10 @@ fn a_join_on_the_key_normalizes_its_input_itself() {
     for (script, is_own) in [
         (by_key, true),
         (
+            "SELECT qty FROM other JOIN orders ON CAST(other.id AS BIGINT) = orders.id",
+            true,
+        ),
+        (
             "SELECT qty FROM other JOIN orders USING (id) WHERE id > 5",
             true,
         ),

@@ -7,10 +7,9 @@ use weir_proto::v1::operator::Kind;
 use super::identity::meaning;
 use super::{Lowering, encode, exchange, holds_output, time_zone};
 use crate::error::Result;
+use crate::optimize::normalization;
 use crate::rel::operator::{Input, Node};
-use crate::rel::{
-    Column, Join, JoinShape, KeyedChanges, Rel, RelOp, RelRef, Unnest, determinism, keys, python,
-};
+use crate::rel::{Column, Join, JoinShape, Rel, RelRef, Unnest, determinism, keys, python};
 
 impl Lowering<'_> {
     /// The operator of a join.
@@ -30,8 +29,8 @@ impl Lowering<'_> {
             return self.lookup_join(rel, join, settings);
         }
         let [left_events, right_events] = [0, 1].map(|input| self.own_events(join, input));
-        let left = self.lower(left_events.unwrap_or(&join.left))?;
-        let right = self.lower(right_events.unwrap_or(&join.right))?;
+        let left = self.lower(left_events.as_ref().unwrap_or(&join.left))?;
+        let right = self.lower(right_events.as_ref().unwrap_or(&join.right))?;
         let both: Vec<Column> = join
             .left
             .columns
@@ -144,32 +143,20 @@ impl Lowering<'_> {
     }
 
     /// The change events of an input, if the join stores the latest row of each key just as their normalization would.
-    /// That requires a join key that an update cannot change, and that a deletion has.
-    fn own_events<'a>(&self, join: &'a Join, input: usize) -> Option<&'a RelRef> {
+    fn own_events(&self, join: &Join, input: usize) -> Option<RelRef> {
         let (rel, join_key) = [
             (&join.left, &join.left_keys),
             (&join.right, &join.right_keys),
         ][input];
-        let RelOp::ChangelogNormalize {
-            input: events,
-            key,
-            changes: KeyedChanges::Events,
-        } = &rel.op
-        else {
-            return None;
-        };
         let expires = self
             .state_ttl_ms()
             .max(join.state_ttl_ms[input].unwrap_or(0))
             > 0;
-        // The deletion of an unknown row may be forwarded, with NULLs.
-        let mut others = (0..rel.columns.len()).filter(|column| !key.contains(column));
-        (join.shape == JoinShape::Regular
-            && !self.settings.batch
-            && !expires
-            && join_key.iter().all(|column| key.contains(column))
-            && others.all(|column| rel.columns[column].field.nullable))
-        .then_some(events)
+        if join.shape != JoinShape::Regular || expires {
+            return None;
+        }
+        normalization::events_by(rel, join_key)
+            .filter(|_| !self.join_input_key(rel, join_key).is_empty())
     }
 
     /// The columns by which a join replaces and removes the stored rows of an input. Empty in batch jobs, where Flink joins
