@@ -194,14 +194,9 @@ async fn an_application_of_an_earlier_release_can_be_updated() {
     world.deploy(&Design::new(&[("ab", &["log"])])).await;
     change(&mut world, to(&[("a", &["log"])]), false, false).await;
     // Releases before 0.3.0 recorded none.
-    let state = world
-        .service
-        .record
-        .as_mut()
-        .unwrap()
-        .state
-        .as_mut()
-        .unwrap();
+    world.send(Command::Stop { force: false }).await;
+    (world.service.manifests.values_mut()).for_each(|manifest| manifest.graph.clear());
+    let state = world.service.state_mut();
     (state.ledger, state.next_ledger) = (None, None);
 
     assert_eq!(
