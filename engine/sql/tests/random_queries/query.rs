@@ -385,19 +385,6 @@ impl Query {
         }
     }
 
-    pub fn inputs_mut(&mut self) -> Vec<&mut Self> {
-        match &mut self.op {
-            Op::Table(_) | Op::Captured(_) | Op::Deduplicate { .. } | Op::Over { .. } => Vec::new(),
-            Op::Select { input, .. }
-            | Op::Aggregate { input, .. }
-            | Op::TopN { input, .. }
-            | Op::SortedOver { input, .. } => vec![input],
-            Op::Join { sides, .. } | Op::In { sides, .. } | Op::Set { sides, .. } => {
-                sides.iter_mut().collect()
-            }
-        }
-    }
-
     fn inputs(&self) -> Vec<&Self> {
         match &self.op {
             Op::Table(_) | Op::Captured(_) | Op::Deduplicate { .. } | Op::Over { .. } => Vec::new(),
