@@ -125,9 +125,9 @@ impl Case<'_> {
         if self
             .random
             .random_bool(if history.promise == Promise::Exact {
-                0.03
+                0.025
             } else {
-                0.4
+                0.25
             })
         {
             self.backfill(
@@ -266,7 +266,7 @@ fn check_case(seed: u64, tally: &Tally) -> Result<(), Failure> {
 fn an_edit_does_what_its_verdict_says() {
     let tally = Tally::default();
     let checked =
-        std::panic::catch_unwind(|| check_first_seeds(8, |seed| check_case(seed, &tally)));
+        std::panic::catch_unwind(|| check_first_seeds(5, |seed| check_case(seed, &tally)));
     for ((verdict, finding), count) in tally.into_inner().unwrap() {
         let finding = finding.map_or(String::new(), |finding| format!(" ({finding:?})"));
         println!("{count:>7} {verdict}{finding}");

@@ -75,7 +75,8 @@ impl Trial<'_> {
         records: &[Record],
         schedule: Schedule,
     ) -> Result<Outcome, Stop> {
-        // A table that an edit adds is read as late in both runs.
+        // A table that an edit adds is read as late in both runs. A backfill reads all tables from the start.
+        let is_backfill = self.last().start == Start::Continued;
         let first_part = |source: &v1::Source| {
             let reads = |version: &Version| {
                 version
@@ -84,7 +85,7 @@ impl Trial<'_> {
             };
             self.legs
                 .iter()
-                .find(|leg| reads(leg.version))
+                .find(|leg| is_backfill || reads(leg.version))
                 .map_or(0, |leg| leg.parts.start)
         };
         let run = Run {
