@@ -352,6 +352,16 @@ impl Outputs {
         Ok(())
     }
 
+    /// Sends the rows that have waited long enough for more.
+    pub fn tick(&mut self) -> Result<()> {
+        for edge in &mut self.edges {
+            if edge.gathered.tick(edge.channels.len()) {
+                edge.release()?;
+            }
+        }
+        Ok(())
+    }
+
     /// Sends the rows that wait for more. Due whenever the subtask runs out of input.
     pub fn release(&mut self) -> Result<()> {
         self.edges.iter_mut().try_for_each(EdgeOutput::release)

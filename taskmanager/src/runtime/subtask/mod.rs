@@ -248,6 +248,7 @@ impl Subtask {
         if self.phase == Phase::Running && !self.chain.has_more() && !self.barriers.has_stopped() {
             self.schedule.record_tick();
             self.chain.tick(now_ms)?;
+            return self.chain.outputs.tick();
         }
         self.chain.outputs.release()
     }
