@@ -125,7 +125,12 @@ impl Producer for Assigner {
             }
             (input.row, input.copies) = (input.row + 1, 0);
         }
-        let taken = input.batch.take(&UInt32Array::from(rows))?;
+        let is_each_once = rows.iter().copied().eq(0..input.times.len() as u32);
+        let taken = if is_each_once {
+            input.batch.clone()
+        } else {
+            input.batch.take(&UInt32Array::from(rows))?
+        };
         let mut columns = taken.data().columns().to_vec();
         let last_ms = ends
             .iter()

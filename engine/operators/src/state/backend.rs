@@ -17,6 +17,8 @@ use crate::page::{Page, ROW_BYTES, page_bytes};
 const THAWED_BYTES: usize = 1 << 20;
 /// The number of entries in a write adapts so that it has about this size.
 const PART_BYTES: usize = 1 << 20;
+/// The entries of the first write. One huge row does not make all writes smaller than this.
+const MIN_PART_ENTRIES: usize = 16;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Phase {
@@ -56,7 +58,7 @@ impl Protocol {
             phase: Phase::Idle,
             deletions: Vec::new(),
             thawed: StateWrites::default(),
-            part_entries: 16,
+            part_entries: MIN_PART_ENTRIES,
             entry_bytes: 0,
             tables,
             budget,
@@ -245,12 +247,18 @@ impl State<'_> {
         Ok(())
     }
 
+    /// The last write may have been of a table with small entries, so the weights limit this, too.
+    pub(super) fn entries_per_write(&self) -> usize {
+        let heavy = (4 * PART_BYTES / self.protocol.weights.heaviest()).max(MIN_PART_ENTRIES);
+        self.protocol.part_entries.min(heavy)
+    }
+
     fn write_part(&mut self, tables: &mut [&mut dyn Table], limit: usize) -> Result<bool> {
         if self.write_deletions(limit)? {
             return Ok(true);
         }
         let mut writes = std::mem::take(&mut self.protocol.thawed);
-        let (mut has_more, limit) = (false, limit.min(self.protocol.part_entries));
+        let (mut has_more, limit) = (false, limit.min(self.entries_per_write()));
         if self.protocol.entry_bytes > 0 {
             // Growing the buffer would copy it, and leave a third of it unused.
             writes.reserve(limit, limit * self.protocol.entry_bytes * 17 / 16);

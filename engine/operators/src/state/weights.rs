@@ -52,6 +52,11 @@ impl Weights {
         }
     }
 
+    /// The highest weight, or 1.
+    pub fn heaviest(&self) -> usize {
+        2usize.saturating_pow(self.0.iter().copied().max().unwrap_or(0).into())
+    }
+
     /// Makes a key weigh at least `bytes`.
     pub fn raise(&mut self, hash: u64, bytes: usize) {
         if bytes > SMALL_ROW_BYTES {

@@ -34,11 +34,12 @@ pub struct Case {
     pub rows: usize,
 }
 
-/// `i` is an integer, `t` a time and `s` a string.
+/// `i` is an integer, `t` a time, `s` a string and `l` a list of strings.
 pub fn columns(codes: &str) -> SchemaRef {
     let column = |code| match code {
         'i' => ("c", DataType::Int64),
         't' => ("c", TIME),
+        'l' => ("c", DataType::new_list(DataType::Utf8, true)),
         _ => ("c", DataType::Utf8),
     };
     schema(&Vec::from_iter(codes.chars().map(column)))
@@ -247,11 +248,11 @@ fn over() -> Vec<Case> {
         },
         Case {
             step_ms: 0,
-            ..over(over_spec(false, None, &["LISTAGG 2"]), "s")
+            ..over(over_spec(false, None, &["ARRAY_AGG 2"]), "l")
         },
         first(true, Some(1000)),
         first(false, Some(DAY_MS)),
-        over(over_spec(true, None, &["LISTAGG 2"]), "s"),
+        over(over_spec(true, None, &["ARRAY_AGG 2"]), "l"),
         over(
             v1::OverAggregate {
                 processing_time: true,

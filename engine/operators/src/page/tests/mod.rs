@@ -2,6 +2,7 @@
 
 mod cases;
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, Int64Array, RecordBatch, StringArray, TimestampMillisecondArray};
@@ -259,17 +260,14 @@ fn check(seed_of_case: impl Fn(u64) -> u64) {
         let (seed, mut found) = (seed_of_case(number), Digest::default());
         let name = format!("case {number} ({}), seed {seed}", kind_name(&case));
         println!("{name}");
-        let peak = measure(|| found = run(&case, seed, BUDGET)).peak_bytes;
-        if peak > MOST_BYTES {
-            failures.push(format!("{name}: {peak} bytes"));
-        }
-        let expected = Digest {
-            rows: case.rows as i64,
-            ..run(&case, seed, usize::MAX)
-        };
-        if found != expected {
-            failures.push(format!("{name}: {found:?} instead of {expected:?}"));
-        }
+        let outcome = catch_unwind(AssertUnwindSafe(|| {
+            let peak = measure(|| found = run(&case, seed, BUDGET)).peak_bytes;
+            println!("{peak} bytes");
+            assert_eq!(found.rows, case.rows as i64);
+            assert_eq!(found, run(&case, seed, usize::MAX));
+            assert!(peak <= MOST_BYTES);
+        }));
+        failures.extend(outcome.is_err().then_some(name));
     }
     assert!(failures.is_empty(), "{failures:#?}");
 }
@@ -317,7 +315,15 @@ fn every_kind_of_operator_has_a_case() {
 
 #[test]
 fn a_pass_over_a_few_rows_allocates_almost_nothing() {
+    let mut checked = 0;
     for case in cases::all() {
+        // The others build a result, which takes several allocations per column.
+        let most = match case.operator.kind.as_ref().unwrap() {
+            Kind::Calc(_) => 2,
+            Kind::GroupAggregate(spec) if spec.holds_output => 4,
+            Kind::WindowAggregate(spec) if spec.firing.is_none() => 12,
+            _ => continue,
+        };
         let mut disk = Disk(MemoryState::new(KeyGroupRange::of_subtask(0, 128, 1)));
         let operator = open(&case, 64 << 20, OperatorStates::default(), &mut disk);
         let mut subtask = Subtask {
@@ -329,6 +335,8 @@ fn a_pass_over_a_few_rows_allocates_almost_nothing() {
         subtask.process(0, rows(1));
         let second = rows(2);
         let allocations = measure(|| subtask.process(0, second)).allocations;
-        println!("{} {allocations}", kind_name(&case));
+        assert!(allocations <= most, "{}: {allocations}", kind_name(&case));
+        checked += 1;
     }
+    assert_eq!(checked, 6);
 }

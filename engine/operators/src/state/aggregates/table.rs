@@ -6,7 +6,7 @@ use super::{AggregateTable, DISTINCT, GROUPS, Origin, VALUES};
 use crate::accumulator::{Column, NO_ENTRY, Prepared};
 use crate::codec::VERSION;
 use crate::state::expiry::Expiry;
-use crate::state::{DirtySet, KeyFilter, State, Table, WRITE_CHUNK, is_sparse};
+use crate::state::{DirtySet, KeyFilter, State, Table, is_sparse};
 
 impl Table for AggregateTable {
     /// Only for a table without a prefix.
@@ -163,7 +163,7 @@ impl AggregateTable {
     pub(super) fn write_frozen(&mut self, state: &mut State<'_>) -> Result<()> {
         while self.is_frozen() {
             let mut writes = StateWrites::default();
-            self.take_frozen(WRITE_CHUNK, &mut writes)?;
+            self.take_frozen(state.entries_per_write(), &mut writes)?;
             state.write_frozen(writes)?;
         }
         Ok(())
