@@ -2,6 +2,7 @@ use weir_dataflow::testing::{Harness, format_rows, schema};
 use weir_proto::v1::operator::Kind;
 
 use super::*;
+use crate::page::{ROW_BYTES, page_bytes};
 use crate::testing::join_spec as spec;
 use crate::testing::{Fixture, assert_frozen, lines, parse, rows_in, side_by_side, sorted, stored};
 use arrow::datatypes::{DataType, SchemaRef};
@@ -319,7 +320,9 @@ fn a_key_beyond_the_budget_and_copies_of_a_row_come_in_small_batches() {
         harness.push(1, rows(text)).unwrap();
         assert!(harness.memory_bytes() <= BUDGET);
         for part in harness.take() {
-            assert!(part.num_rows() <= 10, "{}", part.num_rows());
+            // A page of pairs and one of copies, each pair with a padded row.
+            let most = 4 * page_bytes(BUDGET).div_ceil(ROW_BYTES);
+            assert!(part.num_rows() <= most, "{}", part.num_rows());
             fold(&mut result, format_rows(&part).unwrap());
         }
         let mut expected: Vec<_> = left.iter().map(|row| format!("{row} {partner}")).collect();

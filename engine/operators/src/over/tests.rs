@@ -321,7 +321,7 @@ proptest! {
                 harness.push(0, parse(&input(), &text)).unwrap();
                 harness.watermark(time_ms).unwrap();
             }
-            harness.rows().unwrap()
+            harness.sorted_rows().unwrap()
         });
         prop_assert_eq!(summarized.len(), steps.concat().len());
         prop_assert_eq!(summarized, whole);
