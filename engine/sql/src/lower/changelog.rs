@@ -6,8 +6,10 @@ use weir_proto::v1::operator::Kind;
 use super::identity::meaning;
 use super::{Lowering, encode, exchange};
 use crate::error::Result;
+use crate::rel::inputs::as_input_ref;
 use crate::rel::operator::Node;
-use crate::rel::{ChangelogConversion, KeyedChanges, Rel, RelRef, TimeAttribute};
+use crate::rel::walk::with_inputs;
+use crate::rel::{ChangelogConversion, KeyedChanges, Rel, RelOp, RelRef, TimeAttribute, keys};
 
 impl Lowering<'_> {
     /// In the chain of its input.
@@ -65,5 +67,36 @@ impl Lowering<'_> {
         let inputs = exchange(&inputs, 0, &keys);
         let kind = Kind::ChangelogNormalize(spec);
         Ok(self.keyed(rel, kind, "ChangelogNormalize", meaning, inputs))
+    }
+}
+
+/// A normalized table as its change events, if `columns` are of its key, so that no update changes them and each deletion has them.
+/// Other columns must reach the consumer as they are, because they may be placeholders.
+pub(super) fn events_by(rel: &RelRef, columns: &[usize]) -> Option<RelRef> {
+    match &rel.op {
+        RelOp::Calc {
+            input,
+            filter: None,
+            projection,
+        } => {
+            let computed = projection.iter().enumerate();
+            let of_key =
+                computed.filter(|(at, expr)| columns.contains(at) || as_input_ref(expr).is_none());
+            let below: Option<Vec<usize>> = of_key
+                .map(|(_, expr)| keys::preserved_column(expr))
+                .collect();
+            Some(with_inputs(rel, vec![events_by(input, &below?)?]))
+        }
+        RelOp::ChangelogNormalize {
+            input,
+            key,
+            changes: KeyedChanges::Events,
+        } => {
+            // The deletion of an unknown row may be forwarded, with NULLs.
+            let is_required = |at: &usize| columns.contains(at) || !rel.columns[*at].field.nullable;
+            let mut required = (0..rel.columns.len()).filter(is_required);
+            required.all(|at| key.contains(&at)).then(|| input.clone())
+        }
+        _ => None,
     }
 }

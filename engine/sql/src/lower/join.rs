@@ -4,10 +4,10 @@ use weir_dataflow::types::LogicalType;
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
 
+use super::changelog::events_by;
 use super::identity::meaning;
 use super::{Lowering, encode, exchange, holds_output, time_zone};
 use crate::error::Result;
-use crate::optimize::normalization;
 use crate::rel::operator::{Input, Node};
 use crate::rel::{Column, Join, JoinShape, Rel, RelRef, Unnest, determinism, keys, python};
 
@@ -155,8 +155,7 @@ impl Lowering<'_> {
         if join.shape != JoinShape::Regular || expires {
             return None;
         }
-        normalization::events_by(rel, join_key)
-            .filter(|_| !self.join_input_key(rel, join_key).is_empty())
+        events_by(rel, join_key).filter(|_| !self.join_input_key(rel, join_key).is_empty())
     }
 
     /// The columns by which a join replaces and removes the stored rows of an input. Empty in batch jobs, where Flink joins

@@ -1,4 +1,4 @@
-//! Removes the normalization of a table that is only copied into a sink with the same key, or that a join stores by that key.
+//! Removes the normalization of a table that is only copied into a sink with the same key.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +6,7 @@ use weir_dataflow::placeholder;
 
 use super::merge;
 use crate::rel::guard::can_fail;
-use crate::rel::inputs::{as_input_ref, collect_inputs};
+use crate::rel::inputs::collect_inputs;
 use crate::rel::sink::SinkPlan;
 use crate::rel::table::has_placeholders;
 use crate::rel::walk::{scans, with_inputs};
@@ -22,37 +22,6 @@ pub(crate) fn remove_if_needless(plan: &mut SinkPlan) {
     let required = (0..plan.columns.len()).filter(is_required).collect();
     if let Some(rel) = without(&plan.rel, &required) {
         plan.rel = merge(&rel);
-    }
-}
-
-/// A normalized table as its change events, if `columns` are of its key, so that no update changes them and each deletion has them.
-/// Other columns must reach the consumer as they are, because they may be placeholders.
-pub(crate) fn events_by(rel: &RelRef, columns: &[usize]) -> Option<RelRef> {
-    match &rel.op {
-        RelOp::Calc {
-            input,
-            filter: None,
-            projection,
-        } => {
-            let computed = projection.iter().enumerate();
-            let of_key =
-                computed.filter(|(at, expr)| columns.contains(at) || as_input_ref(expr).is_none());
-            let below: Option<Vec<usize>> = of_key
-                .map(|(_, expr)| keys::preserved_column(expr))
-                .collect();
-            Some(with_inputs(rel, vec![events_by(input, &below?)?]))
-        }
-        RelOp::ChangelogNormalize {
-            input,
-            key,
-            changes: KeyedChanges::Events,
-        } => {
-            // The deletion of an unknown row may be forwarded, with NULLs.
-            let is_required = |at: &usize| columns.contains(at) || !rel.columns[*at].field.nullable;
-            let mut required = (0..rel.columns.len()).filter(is_required);
-            required.all(|at| key.contains(&at)).then(|| input.clone())
-        }
-        _ => None,
     }
 }
 
