@@ -44,7 +44,7 @@ impl Partitioning {
 const JAVA_STICKY_BYTES: usize = 16_384;
 
 /// Chooses the partitions of one topic's records.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Partitioner {
     way: Partitioning,
     ignores_keys: bool,

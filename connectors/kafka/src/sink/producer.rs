@@ -240,11 +240,6 @@ impl Producer {
             .ok()
     }
 
-    /// The number of partitions that [`Self::produce`] accepts without asking the brokers.
-    pub fn known_partitions(&self, topic: &str) -> usize {
-        self.topics.get(topic).map_or(0, |(_, count)| *count)
-    }
-
     /// Keeps the records of these partitions queued until the next flush.
     pub fn pause(&mut self, partitions: TopicPartitionList) {
         if self.shared.is_eager() && partitions.count() > 0 {
@@ -260,7 +255,7 @@ impl Producer {
         records: &Records,
         indexes: &[usize],
     ) -> Result<()> {
-        if self.known_partitions(topic) <= partition {
+        if self.topics.get(topic).is_none_or(|it| it.1 <= partition) {
             self.count_partitions(topic)?;
         }
         let partition = i32::try_from(partition).unwrap_or(i32::MAX);

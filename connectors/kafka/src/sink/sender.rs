@@ -95,6 +95,8 @@ struct PartitionBatch {
     /// Records of the current command that the producer does not have yet.
     unqueued: Vec<usize>,
     is_paused: bool,
+    /// The producer has written here recently. Otherwise the broker accepts any sequence number, and could reorder a split round.
+    is_confirmed: bool,
 }
 
 impl Work<Command> for Arc<Mutex<Sender>> {
@@ -135,18 +137,11 @@ impl Sender {
     /// Sends the records as a round of their own, if that needs no wait. The producer must be [eager](Shared::is_eager).
     pub fn offer(&mut self, records: &Records) -> Result<Offer> {
         debug_assert!(self.round.is_none());
-        let bytes: usize = (0..records.len()).map(|index| size(records, index)).sum();
-        let is_prepared = |producer: &&Producer| {
-            let fits = |target: &Target| {
-                bytes <= target.batch_bytes.min(self.round_size.bytes())
-                    && target.counted.elapsed() < METADATA_AGE
-                    && producer.known_partitions(&target.topic) >= target.batches.len()
-            };
-            let is_known = |topic: &Arc<str>| self.targets.iter().any(|it| it.topic == *topic);
-            let mut topics = (0..records.len()).filter_map(|index| records.topic(index));
-            !self.targets.is_empty() && self.targets.iter().all(fits) && topics.all(is_known)
-        };
-        let Some(producer) = self.producer.as_ref().filter(is_prepared) else {
+        let Some(producer) = self
+            .producer
+            .as_ref()
+            .filter(|_| self.is_prepared_for(records))
+        else {
             return Ok(Offer::Blocks);
         };
         // A failed record keeps the producer from becoming idle.
@@ -158,6 +153,29 @@ impl Sender {
         self.classified(|sender| sender.assign(records).and_then(|()| sender.queue(records)))?;
         self.end_round();
         Ok(Offer::Sent)
+    }
+
+    /// Whether the records are one round for confirmed partitions of the table's only topic.
+    fn is_prepared_for(&self, records: &Records) -> bool {
+        let ([target], None) = (self.targets.as_slice(), records.topic(0)) else {
+            return false;
+        };
+        let (mut partitioner, mut total) = (target.partitioner.clone(), 0);
+        let are_confirmed = (0..records.len()).all(|index| {
+            let bytes = size(records, index);
+            let partition = choose(
+                &mut partitioner,
+                target.batches.len(),
+                records,
+                index,
+                bytes,
+            );
+            total += bytes;
+            target.batches[partition].is_confirmed
+        });
+        are_confirmed
+            && total <= target.batch_bytes.min(self.round_size.bytes())
+            && target.counted.elapsed() < METADATA_AGE
     }
 
     fn carry_out(&mut self, command: Command) -> Result<()> {
@@ -216,6 +234,9 @@ impl Sender {
         if let (None, Some(transactions), 1..) = (&self.producer, &self.transactions, records.len())
         {
             self.producer = Some(transactions.begin()?);
+            for target in &mut self.targets {
+                target.batches.fill_with(PartitionBatch::default);
+            }
         }
         let own: Option<Arc<str>> = self.shared.options.topics.single().map(Into::into);
         let mut last: Option<(&Arc<str>, usize)> = None;
@@ -227,7 +248,7 @@ impl Sender {
                 Some((same, place)) if Arc::ptr_eq(same, topic) => place,
                 _ => last.insert((topic, self.place_of(topic)?)).1,
             };
-            let (key, bytes) = (records.record(index).0, size(records, index));
+            let bytes = size(records, index);
             let target = &mut self.targets[place];
             if bytes > target.batch_bytes
                 && let (Some(oversized), Some(producer)) = (&mut self.oversized, &mut self.producer)
@@ -236,11 +257,13 @@ impl Sender {
                 continue;
             }
             self.has_written = true;
-            let partitions = target.batches.len();
-            let partition = match records.changelog_hash(index).filter(|_| key.is_none()) {
-                Some(hash) => (hash % partitions.max(1) as u64) as usize,
-                None => target.partitioner.choose(key, bytes, partitions),
-            };
+            let partition = choose(
+                &mut target.partitioner,
+                target.batches.len(),
+                records,
+                index,
+                bytes,
+            );
             let batched = target.batches[partition].bytes;
             let is_full = batched > 0 && batched + bytes > target.batch_bytes;
             if let Some(sent_bytes) = self
@@ -325,6 +348,7 @@ impl Sender {
         for target in &mut self.targets {
             target.partitioner.turn();
             for batch in &mut target.batches {
+                batch.is_confirmed |= batch.bytes > 0;
                 (batch.bytes, batch.is_paused) = (0, false);
             }
         }
@@ -356,6 +380,7 @@ impl Sender {
             // Nothing is in flight now, so records of a key that moves stay in order of time.
             if target.counted.elapsed() >= METADATA_AGE {
                 target.counted = Instant::now();
+                target.batches.fill_with(PartitionBatch::default);
                 match producer.count_partitions(&target.topic) {
                     Ok(count) => {
                         let count = count.max(target.batches.len());
@@ -376,6 +401,20 @@ impl Sender {
             // Prepared transactions stay open.
             *transactions.pool.lock() = Pool::default();
         }
+    }
+}
+
+fn choose(
+    partitioner: &mut Partitioner,
+    partitions: usize,
+    records: &Records,
+    index: usize,
+    bytes: usize,
+) -> usize {
+    let (key, _) = records.record(index);
+    match records.changelog_hash(index).filter(|_| key.is_none()) {
+        Some(hash) => (hash % partitions.max(1) as u64) as usize,
+        None => partitioner.choose(key, bytes, partitions),
     }
 }
 

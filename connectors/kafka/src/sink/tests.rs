@@ -34,7 +34,7 @@ fn start(more: &[(&str, &str)]) -> (Brokers, KafkaSink) {
     let spec = sink("kafka", &[&options, more].concat());
     let reader = OptionReader::new("kafka", &spec.options);
     let mut sink = open(reader, &spec, sink_context(table(), 0, 1)).unwrap();
-    pass(&mut sink, 0..1);
+    pass(&mut sink, 0..KEYS);
     flush(&mut sink).unwrap();
     (brokers, sink)
 }
@@ -97,7 +97,7 @@ fn assert_written(brokers: &Brokers, end: usize) {
 #[test]
 fn small_passes_need_no_thread() {
     let (brokers, mut sink) = start(&[]);
-    for first in (1..101).step_by(10) {
+    for first in (KEYS..107).step_by(10) {
         rest(&mut sink);
         pass(&mut sink, first..first + 10);
         // Only a starved test exceeds the slot's patience, or makes it look for events.
@@ -105,20 +105,18 @@ fn small_passes_need_no_thread() {
             assert!(sink.worker.is_none());
         }
     }
-    assert_written(&brokers, 101);
+    assert_written(&brokers, 107);
 }
 
 #[test]
 fn small_and_large_passes_keep_their_order_through_retries() {
     for is_idempotent in ["true", "false"] {
         let (brokers, mut sink) = start(&[("properties.enable.idempotence", is_idempotent)]);
-        let mut end = 1;
-        for (index, rows) in [3, 2000, 1, 1, 200, 200, 5000, 9]
-            .repeat(3)
-            .into_iter()
-            .enumerate()
-        {
-            if index % 7 == 0 {
+        let mut end = KEYS;
+        for rows in [3, 2000, 1, 1, 200, 200, 5000, 9].repeat(3) {
+            // The mock checks no sequence numbers, which is what keeps a small round of an idempotent producer in order.
+            if rows == 2000 || (rows == 200 && is_idempotent == "false") {
+                flush(&mut sink).unwrap();
                 let retriable = RDKafkaRespErr::RD_KAFKA_RESP_ERR_NOT_ENOUGH_REPLICAS;
                 brokers.request_errors(RDKafkaApiKey::Produce, &[retriable]);
             }
@@ -139,7 +137,7 @@ fn a_rejected_small_pass_fails_the_barrier_and_the_idle_subtask() {
             RDKafkaApiKey::Produce,
             &[RDKafkaRespErr::RD_KAFKA_RESP_ERR_INVALID_RECORD],
         );
-        pass(&mut sink, 1..2);
+        pass(&mut sink, KEYS..KEYS + 1);
         if has_barrier {
             assert!(
                 flush(&mut sink)
@@ -157,7 +155,7 @@ fn a_rejected_small_pass_fails_the_barrier_and_the_idle_subtask() {
 fn brokers_that_are_down_cause_backpressure_and_lose_nothing() {
     let (brokers, mut sink) = start(&[]);
     brokers.broker_down(1).unwrap();
-    let mut end = 1;
+    let mut end = KEYS;
     while sink.ready().unwrap() {
         write(&mut sink, end..end + 50);
         until(|| sink.release().unwrap().is_none());
