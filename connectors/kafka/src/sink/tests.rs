@@ -13,7 +13,7 @@ use super::*;
 
 type Brokers = MockCluster<'static, DefaultProducerContext>;
 
-const PARTITIONS: i32 = 3;
+const PARTITIONS: i32 = 16;
 const KEYS: usize = 7;
 
 fn table() -> SchemaRef {
@@ -106,6 +106,17 @@ fn small_passes_need_no_thread() {
         }
     }
     assert_written(&brokers, 107);
+}
+
+#[test]
+fn the_first_round_of_a_partition_is_left_to_the_thread() {
+    let (_brokers, mut sink) = start(&[]);
+    rest(&mut sink);
+    let other_keys = Vec::from_iter((100..200).map(|key| format!("{key} 0")));
+    sink.write(&batch(&table(), &other_keys.join("\n")).unwrap())
+        .unwrap();
+    let offer = sink.sender.lock().offer(&sink.held).unwrap();
+    assert!(matches!(offer, Offer::Blocks));
 }
 
 #[test]
