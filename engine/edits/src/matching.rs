@@ -528,7 +528,12 @@ impl<'a> Context<'a> {
                         ", so later deletions of old rows are lost and those rows stay in '{tables}'"
                     );
                 }
-                findings.limitations.push(clause);
+                // The ledger decides whether a part of the input can give a new sink other keys.
+                if has_lost_state || reaches_old_sink {
+                    findings.limitations.push(clause);
+                } else {
+                    findings.gaps.push(clause);
+                }
                 // A materializer ignores the retractions of older rows, which a new sink does not have.
                 let is_harmless = stage.is_materializer() && !reaches_old_sink;
                 objection = (is_updating && !has_lost_state && !is_harmless).then(|| {

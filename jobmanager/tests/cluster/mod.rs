@@ -387,6 +387,10 @@ async fn a_job_stops_at_a_savepoint_and_another_starts_from_it() {
     let mut other = graph(&checkpoints, 0);
     let sink = &mut other.vertices[1].chain[0];
     (sink.uid, sink.name) = ("another".to_owned(), "another".to_owned());
+    sink.kind = Some(v1::operator::Kind::Sink(v1::Sink {
+        table: "another".to_owned(),
+        ..Default::default()
+    }));
     let mut misfit = submission("r3", other);
     misfit.from_savepoint.clone_from(&path);
     let refusal = jobs(&cluster.address)

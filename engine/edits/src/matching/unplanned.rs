@@ -4,10 +4,13 @@
 
 use weir_layout::compare::{changes, check_operator};
 use weir_layout::describe::find;
+use weir_layout::tables::PACKED_ROW;
 use weir_proto::v1;
+use weir_proto::v1::operator::Kind;
 
 use super::{Context, Findings, Objection, Successor};
 use crate::stage::Stage;
+use crate::template::table_names;
 use crate::wording::spelled_out;
 
 pub(super) const NOT_JUDGED: &str = "the snapshot is from a release before 0.4.0 and has no plan to compare with, \
@@ -15,7 +18,7 @@ pub(super) const NOT_JUDGED: &str = "the snapshot is from a release before 0.4.0
 
 /// The UID in the snapshot, and whether the layouts fit. A sink commits what it has prepared, whatever feeds it now.
 pub(super) fn compare<'a>(
-    context: &Context<'a>,
+    context: &mut Context<'a>,
     stage: &Stage<'_>,
     new: &'a v1::OperatorDescription,
 ) -> Option<(&'a str, Findings)> {
@@ -30,13 +33,16 @@ pub(super) fn compare<'a>(
     let Some(old) = find(stored, uid).or_else(|| stored.iter().find(is_same_sink)) else {
         return has_part(context.manifest, uid).then_some((uid, findings));
     };
-    findings
-        .objections
-        .extend((old.operator_uid != uid).then(|| Objection {
-            operator: new.operator_name.clone(),
-            reason: "its query is not the one that wrote the snapshot".to_owned(),
-            change: None,
-        }));
+    if old.operator_uid != uid {
+        match obsolete_materializer(context, stage) {
+            Some(obsolete) => _ = context.matching.obsolete.insert(obsolete),
+            None => findings.objections.push(Objection {
+                operator: new.operator_name.clone(),
+                reason: "its query is not the one that wrote the snapshot".to_owned(),
+                change: None,
+            }),
+        }
+    }
     let shown = |text: &str| spelled_out(text, stage);
     match check_operator(old, new) {
         Err(refusal) => findings.incompatible = Some(shown(&refusal)),
@@ -47,6 +53,31 @@ pub(super) fn compare<'a>(
         .added_accumulators
         .clone_from(&old.added_accumulators);
     Some((&old.operator_uid, findings))
+}
+
+/// Release 0.1.0 kept the rows of each key of a sink even if a key has only one, which the sink has already.
+fn obsolete_materializer(context: &Context<'_>, stage: &Stage<'_>) -> Option<String> {
+    let (Kind::Sink(sink), [input]) = (&stage.kind, &stage.inputs[..]) else {
+        return None;
+    };
+    let fields = (sink.primary_key.iter()).filter_map(|at| input.fields.get(*at as usize));
+    let key = Vec::from_iter(fields.map(|field| field.name().clone()));
+    let is_materializer = |old: &&v1::OperatorDescription| {
+        let (uid, tables) = (
+            &old.operator_uid,
+            table_names(&old.tables).unwrap_or_default(),
+        );
+        let rest = tables
+            .first()
+            .and_then(|groups| groups.columns.strip_prefix(&key[..]));
+        let keeps_rows = tables.iter().any(|table| table.name.contains(PACKED_ROW));
+        let keeps_keys = |rest: &[String]| key.len() == input.fields.len() && rest == ["COUNT(*)"];
+        let is_left =
+            find(context.wanted, uid).is_none() && !context.matching.obsolete.contains(uid);
+        is_left && !key.is_empty() && rest.is_some_and(|rest| keeps_rows || keeps_keys(rest))
+    };
+    let old = context.manifest.descriptions.iter().find(is_materializer)?;
+    Some(old.operator_uid.clone())
 }
 
 /// Rows can be in flight to any operator.

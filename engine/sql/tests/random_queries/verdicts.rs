@@ -412,6 +412,29 @@ fn filters_are_compared_with_those_of_a_released_materializer() {
 }
 
 #[test]
+fn the_unchanged_script_leaves_a_materializer_of_a_snapshot_without_a_graph() {
+    let keys =
+        "CREATE TABLE ids (k INT, PRIMARY KEY (k) NOT ENFORCED) WITH ('connector' = 'print');
+                INSERT INTO ids SELECT shop AS k FROM sales GROUP BY shop HAVING COUNT(*) > 1";
+    for insert in [
+        "INSERT INTO keyed SELECT id, price FROM orders WHERE buyer > 1",
+        TOTALS,
+        keys,
+    ] {
+        let script = format!("{NOT_NORMALIZED}{TABLES}{insert};");
+        let forced = format!("SET 'table.exec.sink.upsert-materialize' = 'FORCE';{script}");
+        let mut released = manifest(&plan(&forced));
+        released.graph.clear();
+        let edit = judge(&plan(&script), released, false, CONNECTORS).unwrap();
+        let summary = edit.verdict.unwrap().summary;
+        assert!(
+            summary.ends_with("only if the script is unchanged"),
+            "{summary}"
+        );
+    }
+}
+
+#[test]
 fn dropping_the_state_of_a_materializer_loses_deletions() {
     let old = manifest(&plan(&format!("{TABLES}{BY_BUYER};")));
     let new = plan(&format!("{TABLES}{BY_BUYER} WHERE seller > 1;"));
