@@ -15,7 +15,7 @@ use weir_proto::v1;
 use weir_proto::v1::edit_verdict::Kind as VerdictKind;
 
 pub use error::BackfillError;
-pub(crate) use exactness::uses_of_clock;
+pub use exactness::uses_of_clock;
 pub use exactness::{contents_after_edit, follows_watermark};
 
 use crate::checkpoint::Checkpoint;

@@ -9,7 +9,6 @@ mod adopt;
 pub mod backfill;
 mod change;
 mod checkpoint;
-pub mod dead_letters;
 mod decoding;
 mod definition;
 mod describe;
@@ -26,7 +25,6 @@ mod matching;
 mod meaning;
 mod output;
 mod parameters;
-pub mod sample;
 pub mod skips;
 mod stage;
 mod stored;
@@ -44,7 +42,7 @@ pub use fit::{
     needs_earlier_batch_plan,
 };
 pub use location::{
-    identified_data, is_identified, is_same_table, shared_destination, source_origin,
+    Table, identified_data, is_identified, is_same_table, shared_destination, source_origin,
 };
 pub use output::uncommitted_tables;
 pub use parameters::field_impact;

@@ -128,7 +128,7 @@ pub(crate) async fn check_input(
         let manifest = inspector.newest_checkpoint(record).await?;
         let mut graph = graph(context, record, plans, &manifest, &round).await?;
         if round.options.allow_inexact {
-            weir_edits::sample::add_record_times(&mut graph, context.connectors)?;
+            crate::sample::add_record_times(&mut graph, context.connectors)?;
         }
         inspector.check_replay(graph).await
     };

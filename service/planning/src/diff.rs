@@ -93,7 +93,7 @@ async fn rows(
 ) -> Result<v1::ApplicationDiff> {
     let (context, graphs) = (candidate.context, (&previous.plan, planned.graph()));
     let is_input = |source: &v1::Source| values_row_count(source).is_none();
-    let mut samples = match weir_edits::sample::reads(graphs, is_input, context.connectors) {
+    let mut samples = match crate::sample::reads(graphs, is_input, context.connectors) {
         Ok(samples) => samples,
         Err(reason) => return Ok(not_compared(reason)),
     };

@@ -39,10 +39,10 @@ pub async fn read(
             "application '{name}' has no planned version; deploy one first"
         )));
     };
-    let Some(sink) = weir_edits::dead_letters::table(&latest.plan) else {
+    let Some(sink) = weir_planning::dead_letters::table(&latest.plan) else {
         return Ok(v1::ReadDeadLettersResponse::default());
     };
-    let response = match weir_edits::dead_letters::read(sink, context.connectors) {
+    let response = match weir_planning::dead_letters::read(sink, context.connectors) {
         Err(error) => v1::ReadDeadLettersResponse {
             unreadable: error.to_string(),
             ..Default::default()

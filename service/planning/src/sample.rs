@@ -8,11 +8,10 @@ use weir_connectors_api::ConnectorRegistry;
 use weir_connectors_api::replay::{RECORD_TIME_COLUMN, Replayable};
 use weir_dataflow::schema::{decode_schema, encode_schema};
 use weir_dataflow::types::METADATA_KEY;
+use weir_edits::Table;
+use weir_edits::backfill::uses_of_clock;
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
-
-use crate::backfill::uses_of_clock;
-use crate::location::Table;
 
 /// Why the results of two versions cannot be compared. Its text is a clause.
 #[derive(Debug, thiserror::Error)]
