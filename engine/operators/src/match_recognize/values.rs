@@ -185,11 +185,16 @@ impl Values {
 
     /// An expression over the values, which raises the error of one that it reads.
     fn expression(&self, expr: &v1::Expr) -> Result<Arc<dyn PhysicalExpr>> {
-        let checked = self.errors.iter().map(|(value, error)| {
-            (
-                *value,
-                edit::unless_failed(*value, self.schema.field(*value), *error),
-            )
+        let nodes = expr.expression.iter().flat_map(|stored| &stored.nodes);
+        let checked = nodes.filter_map(|node| {
+            let Some(v1::expression_node::Kind::Column(column)) = &node.kind else {
+                return None;
+            };
+            // Errors show the name that the planner has given the value.
+            let value = column.index as usize;
+            let error = *self.errors.get(&value)?;
+            let field = self.schema.field(value).clone().with_name(&column.name);
+            Some((value, edit::unless_failed(value, &field, error)))
         });
         let checked = BTreeMap::from_iter(checked);
         decode(
