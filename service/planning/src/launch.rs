@@ -35,7 +35,7 @@ pub async fn prepare(
     restored: Option<Restored<'_>>,
 ) -> Result<Launch> {
     let mut history = ledger::history(context).await?;
-    let (mut state, mut edit, mut most) = (None, Edit::default(), v1::SinkContents::Complete);
+    let (mut state, mut edit) = (None, Edit::default());
     if let Some(Restored {
         point,
         mut manifest,
@@ -52,8 +52,8 @@ pub async fn prepare(
         {
             (history.skipped).extend(of_snapshot(&manifest).unwrap_or_default().skipped);
         }
-        if point.event_time_reset.is_some() {
-            most = v1::SinkContents::Partial;
+        for sink in &mut history.ledger.sinks {
+            sink.may_lack_rows |= point.event_time_reset.is_some();
         }
         let own = State::of_manifest(manifest, point.path.clone(), context.connectors);
         let own = own.with_history(history.clone(), is_latest_point(context, point));
@@ -78,8 +78,7 @@ pub async fn prepare(
         is_latest: state.as_ref().is_some_and(|state| state.is_latest),
     };
     let contents = contents_after_edit(start, &edit, context.connectors);
-    let (pending, own) =
-        history.after_start(start, version, &move |sink| contents(sink).min(most))?;
+    let (pending, own) = history.after_start(start, version, &contents)?;
     graph.ledger = Some(Box::new(own.clone()));
     Ok(Launch { pending, own })
 }

@@ -95,7 +95,7 @@ impl<'a> Writer<'a> {
     }
 
     fn key(&self) -> Vec<(&str, &DataType)> {
-        let columns = self.node.spec.primary_key.iter().filter(|_| self.is_keyed);
+        let columns = self.node.spec.primary_key.iter();
         let fields = columns.filter_map(|column| self.schema.fields().get(*column as usize));
         fields
             .map(|field| (field.name().as_str(), field.data_type()))
@@ -111,7 +111,9 @@ impl<'a> Writer<'a> {
             });
             options
         };
-        let (mut old, mut new, format) = (previous.key(), self.key(), encoding(self));
+        let [mut old, mut new] =
+            [previous, self].map(|it| if it.is_keyed { it.key() } else { Vec::new() });
+        let format = encoding(self);
         // Only a serialized key depends on the order of its columns.
         if format.is_empty() {
             old.sort_unstable();
@@ -182,22 +184,29 @@ pub fn routes<'a>(
             .iter()
             .filter(|other| other.shares_table(writer))
             .chain(&previous);
+        let is_updating = all.any(|other| other.is_updating);
+        let left = previous
+            .iter()
+            .map(|old| request.history.contents(old.node.spec));
+        let contents = left.min().unwrap_or(SinkContents::Complete);
+        // The rows of this changelog cannot be retracted, but a primary key lets the result replace them.
+        let is_rewritten = is_updating
+            && contents != SinkContents::Complete
+            && !writer.node.spec.primary_key.is_empty()
+            && previous.iter().all(|old| old.key() == writer.key());
         let mode = if keeps_nothing {
             Mode::Discard
-        } else if writer.is_keyed {
+        } else if writer.is_keyed || is_rewritten {
             Mode::Upsert
-        } else if all.any(|other| other.is_updating) {
+        } else if is_updating {
             Mode::Changelog
         } else if previous.is_empty() {
             Mode::Append
         } else {
             Mode::Discard
         };
-        let left = previous
-            .iter()
-            .map(|old| request.history.contents(old.node.spec));
         routes.push(Route {
-            contents: left.min().unwrap_or(SinkContents::Complete),
+            contents,
             writer: writer.clone(),
             siblings: Vec::new(),
             previous,
@@ -386,7 +395,7 @@ impl Route<'_> {
         let is_complete = self.contents == SinkContents::Complete;
         if self.mode == Mode::Changelog && !is_complete {
             findings.inexact.insert(format!(
-                "table '{table}' may have rows that the previous query does not produce over all input, and they cannot be retracted"
+                "table '{table}' may have rows that the previous query does not produce over all input, and they cannot be retracted (a new table avoids this)"
             ));
         } else if self.mode == Mode::Changelog && request.options.allow_inexact {
             findings.limitations.insert(format!(

@@ -241,10 +241,11 @@ impl Entry<'_> {
                 let has_partial_keys = ways.iter().any(|(source, output)| {
                     source.takes_state && output.passes_empty_state && !output.keeps_keys
                 });
-                entry.set_contents(if has_other_rows || has_partial_keys {
-                    SinkContents::Unknown
-                } else {
-                    entry.contents().min((self.contents)(sink))
+                entry.set_contents(match (self.contents)(sink) {
+                    _ if has_other_rows || has_partial_keys => SinkContents::Unknown,
+                    // The edit concerns other tables.
+                    SinkContents::Partial if entry.query_digest == query_digest => entry.contents(),
+                    most => entry.contents().min(most),
                 });
                 (entry.query_digest, entry.is_detached) = (query_digest, false);
                 entry.data = Some(with_identity(&data, entry.data.as_ref()));

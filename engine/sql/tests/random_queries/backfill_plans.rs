@@ -212,3 +212,24 @@ fn a_table_that_only_an_earlier_version_has_written_needs_consent() {
         "{refusal}"
     );
 }
+
+#[test]
+fn a_changelog_whose_rows_are_not_known_is_rewritten_if_it_has_a_key() {
+    let insert = |key: &str| {
+        format!(
+            "CREATE TABLE sums (k BIGINT, v BIGINT{key}) WITH ('connector' = 'filesystem', 'path' = '/sums', 'format' = 'debezium-json');
+             INSERT INTO sums SELECT MOD(CHAR_LENGTH(CAST(shop AS STRING)), 3), COUNT(*) FROM sales GROUP BY MOD(CHAR_LENGTH(CAST(shop AS STRING)), 3)"
+        )
+    };
+    let (keyed, same) = (insert(", PRIMARY KEY (k) NOT ENFORCED"), ("COUNT", "COUNT"));
+    assert_eq!(
+        outcome(&keyed, same, SinkContents::Complete),
+        "table 'sums' receives the difference. "
+    );
+    assert_eq!(
+        outcome(&keyed, same, SinkContents::Partial),
+        "table 'sums' receives the whole result, and deletions of the keys that disappear. "
+    );
+    let unkeyed = outcome(&insert(""), same, SinkContents::Partial);
+    assert!(unkeyed.contains("cannot be retracted"), "{unkeyed}");
+}

@@ -119,7 +119,8 @@ impl Restarting {
             Input::Recorded(v1::JobState::Restarting, Ok(())) if !self.recorded => {
                 self.recorded = true;
                 if let Some(graph) = self.graph.take() {
-                    context.graph = graph;
+                    // Each round of a replay has another ledger.
+                    (context.graph, context.descriptions) = (graph, Default::default());
                 }
                 self.tear_down(context)
             }

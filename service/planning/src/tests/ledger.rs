@@ -516,3 +516,18 @@ async fn the_dry_run_of_a_backfill_looks_for_its_input() {
         .warnings;
     assert!(warnings.iter().any(|it| it.contains("no broker answers")));
 }
+
+#[tokio::test]
+async fn an_edit_leaves_the_sinks_of_other_queries_complete() {
+    let mut world = running(&[("a", &[TOTALS]), ("b", &["log"])]).await;
+    let wider = to(&[("a", &[TOTALS]), ("b", &["log", "archive"])]);
+    change(&mut world, wider, false, false).await;
+    let history = crate::ledger::load(world.context(), true).await.unwrap();
+    let contents = |table: &str| {
+        let mut sinks = history.ledger.sinks.iter();
+        let sink = sinks.find(|sink| sink.data.as_ref().unwrap().table == table);
+        sink.unwrap().contents()
+    };
+    assert_eq!(contents(TOTALS), v1::SinkContents::Complete);
+    assert_eq!(contents("archive"), v1::SinkContents::Partial);
+}
