@@ -42,10 +42,11 @@ impl Mask {
                     );
                 }
             }
+            // These can have keys in their text.
             for (key, value) in &mut spec.settings {
                 hide(key, value, false);
+                hide(&value.clone(), value, false);
             }
-            // These have their keys in their text.
             let arguments = spec.arguments.join(" ");
             for argument in &mut spec.arguments {
                 hide(&arguments, argument, self.is_for_viewer);
@@ -92,8 +93,12 @@ pub fn between(
 ) -> Vec<v1::FieldChange> {
     let with_shared = old.shared.is_some() && new.shared.is_some();
     let [before, after] = [old, new].map(|version| fields(version, with_shared));
-    let [mut old_values, mut new_values] =
-        [old, new].map(|version| fields(&mask.applied(version), with_shared));
+    // A version of an earlier release does not list its secrets.
+    let [mut old_values, mut new_values] = [old, new].map(|version| {
+        let mut version = version.clone();
+        version.secret_properties = [&*old.secret_properties, &*new.secret_properties].concat();
+        fields(&mask.applied(&version), with_shared)
+    });
     let mut changed = BTreeSet::from_iter(before.keys().chain(after.keys()));
     changed.retain(|field| before.get(*field) != after.get(*field));
     let is_explained = changed.len() > 1;

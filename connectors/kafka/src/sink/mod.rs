@@ -51,8 +51,8 @@ const QUEUE: usize = 8;
 /// The size of an encoded batch that the memory limit assumes.
 const BATCH_BYTES: usize = 1 << 20;
 /// The most that the slot sends as one round. Queuing more takes so long that librdkafka would split it.
-const SMALL_RECORDS: usize = 256;
-const SMALL_BYTES: usize = 128 << 10;
+const SMALL_RECORDS: usize = 512;
+const SMALL_BYTES: usize = 256 << 10;
 /// For so much longer than the linger, the slot waits for the previous round. Then it leaves that to the thread.
 const PATIENCE: Duration = Duration::from_millis(20);
 

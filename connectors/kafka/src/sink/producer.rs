@@ -22,8 +22,9 @@ use crate::topics::Topics;
 
 /// How often a blocked call serves events and checks whether the sink was closed.
 const STEP: Duration = Duration::from_millis(100);
-/// The 'linger.ms' of an [eager](Shared::is_eager) producer: about the time to queue a small round, which then stays one batch.
-const EAGER_LINGER_MS: &str = "0.03";
+/// The 'linger.ms' of an [eager](Shared::is_eager) producer. The first record wakes the broker's thread, which may preempt the
+/// slot. With a shorter linger it would then send each record alone.
+const EAGER_LINGER_MS: &str = "0.5";
 /// Covers the failover of a coordinator.
 const INIT_TIMEOUT: Duration = Duration::from_secs(60);
 /// An abort is a courtesy: the next attempt aborts the transaction too.

@@ -156,6 +156,10 @@ async fn a_changed_secret_is_listed_without_its_values() {
     };
     let mut service = Service::default();
     service.deploy(with("first-one")).await;
+    // As release 0.3.0 has stored it.
+    service.record.as_mut().unwrap().versions[0]
+        .secret_properties
+        .clear();
     let compared = edited(with("second-one"), |request| {
         request.diff = Some(v1::DiffOptions::default())
     });
@@ -183,6 +187,10 @@ async fn a_viewer_sees_no_property_and_nobody_a_secret_argument_or_option() {
         .values
         .insert("region".to_owned(), "north".to_owned());
     spec.arguments = vec!["--password".to_owned(), "hidden".to_owned()];
+    spec.settings.insert(
+        "pipeline.global-job-parameters".to_owned(),
+        "db.password:hidden".to_owned(),
+    );
     spec.jvm_options = "-Dtoken=hidden".to_owned();
     let mut table = shared_table("orders", "s3://data/a");
     table
