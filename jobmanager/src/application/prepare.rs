@@ -61,6 +61,14 @@ pub(super) async fn job(
         mut own,
     } = check_state(applications, name, number, &mut graph, restore).await?;
     if applications.term.view().cluster_version() < MAX_CLUSTER_VERSION {
+        // Without the graph of its writer, a snapshot fits only the same plan.
+        let point = restore_point(applications, name, restore)?;
+        let writer = point.and_then(|point| record.version(point.version));
+        if writer.is_some_and(|it| it.plan_sha256 != version.plan_sha256) && graph.hosted.is_none()
+        {
+            let storable = applications.term.view().check_storable(&graph);
+            storable.map_err(|error| Setback::Transient(error.to_string()))?;
+        }
         (graph.ledger, graph.restored_graph) = (None, Vec::new());
         [&mut pending, &mut own]
             .into_iter()

@@ -227,7 +227,7 @@ impl<'a> Job<'a, '_> {
 /// Of what these operators compute from the inputs with these names. The options of tables are left out, because they have locations and secrets.
 pub(super) fn digest<'a>(
     operators: impl Iterator<Item = &'a v1::Operator>,
-    inputs: BTreeSet<&str>,
+    inputs: BTreeSet<String>,
 ) -> String {
     let encoded = operators.map(|operator| {
         let mut kind = operator.kind.clone();

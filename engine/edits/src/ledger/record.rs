@@ -230,7 +230,9 @@ impl Entry<'_> {
                         .as_ref()
                         .is_some_and(|former| may_have_moved(former, &data));
                 let inputs = ways.iter().flat_map(|(source, _)| &source.inputs);
-                let names = BTreeSet::from_iter(inputs.map(|input| input.data.name.as_str()));
+                let names = BTreeSet::from_iter(
+                    inputs.map(|input| format!("{} {}", input.data.table, input.data.name)),
+                );
                 let upstream = flow
                     .indexes()
                     .filter(|it| flow.sinks(*it).contains(sink.table.as_str()));
@@ -244,7 +246,11 @@ impl Entry<'_> {
                 entry.set_contents(match (self.contents)(sink) {
                     _ if has_other_rows || has_partial_keys => SinkContents::Unknown,
                     // The edit concerns other tables.
-                    SinkContents::Partial if entry.query_digest == query_digest => entry.contents(),
+                    SinkContents::Partial
+                        if !entry.is_detached && entry.query_digest == query_digest =>
+                    {
+                        entry.contents()
+                    }
                     most => entry.contents().min(most),
                 });
                 (entry.query_digest, entry.is_detached) = (query_digest, false);
