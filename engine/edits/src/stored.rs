@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use prost::Message as _;
-use weir_common::impact::Impact;
+use weir_common::impact::{Impact, Rule};
 use weir_common::key_group::hash_key;
 use weir_common::settings;
 use weir_connectors_api::{ConnectorRegistry, DeclaredOption};
@@ -143,11 +143,12 @@ fn mask_table(
     }
 }
 
+/// Unknown settings and those for user code, such as job parameters, can hold any secret.
 fn mask_settings(values: &mut Options, connectors: ConnectorRegistry) {
     values.retain(|key, value| {
         let declared = settings::find(key).map(|setting| setting.impact);
         let shown = connectors.redact_option(key, value);
-        *value = if declared.is_some() {
+        *value = if declared.is_some_and(|impact| impact.rule() != Some(Rule::UserCode)) {
             shown
         } else {
             hash(shown)

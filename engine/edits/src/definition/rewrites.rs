@@ -114,33 +114,30 @@ pub(super) fn in_list(is_negated: bool, operands: Vec<Definition>) -> Option<Def
     Some(connective(combination, tests.collect()).shown_as(&text))
 }
 
-/// A CASE that only keeps a division from a zero divisor is a guard of that division.
+/// A CASE that gives NULL for a zero divisor is a guard of the division. Another fallback would also replace the NULL of `NULL / 0`.
 pub(super) fn case(case: Case, operands: Vec<Definition>) -> Definition {
     let data_type = type_at(&operands, 1 + usize::from(case.has_value));
     let guards = |condition: &Definition, test: Binary, result: &Definition| {
         divisor(result).is_some_and(|divisor| compares_with_zero(condition, test, divisor))
     };
     let guarded = match &operands[..] {
-        _ if case.has_value => Vec::new(),
-        [condition, fallback, result] if guards(condition, Binary::Equal, result) => {
-            let fallback = Some(fallback).filter(|fallback| !is_null(fallback));
-            [result].into_iter().chain(fallback).cloned().collect()
+        _ if case.has_value => None,
+        [condition, null, result] if is_null(null) && guards(condition, Binary::Equal, result) => {
+            Some(result)
         }
-        // The fallback would also replace the NULL of a NULL divisor.
         [condition, result, fallback @ ..]
             if guards(condition, Binary::NotEqual, result)
                 && fallback.len() < 2
                 && fallback.iter().all(is_null) =>
         {
-            vec![result.clone()]
+            Some(result)
         }
-        _ => Vec::new(),
+        _ => None,
     };
     let text = format!("CASE({})", joined(&operands, ", "));
-    if guarded.is_empty() {
-        Definition::new(Op::Case(case), operands, data_type, &text)
-    } else {
-        Definition::new(Op::Guard, guarded, data_type, &text)
+    match guarded.cloned() {
+        Some(division) => Definition::new(Op::Guard, vec![division], data_type, &text),
+        None => Definition::new(Op::Case(case), operands, data_type, &text),
     }
 }
 

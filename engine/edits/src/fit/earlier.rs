@@ -59,7 +59,10 @@ pub(super) fn add_normalization(
         matches!(&operator.kind, Some(Kind::ChangelogNormalize(spec)) if spec.captured)
             && matching.predecessor(&operator.uid).is_none()
     };
-    if CDC_EVENTS_DUPLICATE.get(&graph.options).is_some() || !operators.any(is_new) {
+    if !matching.is_earlier
+        || CDC_EVENTS_DUPLICATE.get(&graph.options).is_some()
+        || !operators.any(is_new)
+    {
         return refusal;
     }
     format!(

@@ -203,9 +203,13 @@ fn a_snapshot_has_no_secret() {
         INSERT INTO log SELECT rate FROM (SELECT *, PROCTIME() AS pt FROM sales) s
         JOIN rates FOR SYSTEM_TIME AS OF s.pt r ON s.shop = r.id;";
     let mut graph = plan(&format!("{TABLES}{signed}"));
-    graph
-        .options
-        .insert("example.parameter".to_owned(), "hidden".to_owned());
+    for key in [
+        "example.parameter",
+        "pipeline.global-job-parameters",
+        "execution.jvm-options",
+    ] {
+        graph.options.insert(key.to_owned(), "hidden".to_owned());
+    }
     assert!(!String::from_utf8_lossy(&manifest(&graph).graph).contains("hidden"));
 }
 

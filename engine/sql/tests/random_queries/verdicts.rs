@@ -530,6 +530,22 @@ fn a_snapshot_without_a_graph_fits_only_the_same_operators_and_is_never_exact() 
 }
 
 #[test]
+fn only_a_guard_that_gives_null_keeps_the_values() {
+    let ratios = TOTALS.replace("SUM(amount)", "COUNT(amount / shop)");
+    let guarded = |text| (ratios.as_str(), ("amount / shop", text), "");
+    let nulls = [
+        "CASE WHEN shop = 0 THEN NULL ELSE amount / shop END",
+        "CASE WHEN shop <> 0 THEN amount / shop END",
+    ];
+    check("exact", &nulls.map(guarded));
+    let zeros = [
+        "CASE WHEN shop = 0 THEN 0 ELSE amount / shop END",
+        "CASE WHEN shop <> 0 THEN amount / shop ELSE 0 END",
+    ];
+    check("refused", &zeros.map(guarded));
+}
+
+#[test]
 fn a_removed_filter_is_named_as_such() {
     let filtered = format!(
         "SET 'execution.state-recovery.allow-changed-filters' = 'true'; {}",
