@@ -323,13 +323,10 @@ impl State<'_> {
         limit: usize,
         mut load: impl FnMut(&mut T, &[u8], &[u8]) -> Result<()>,
     ) -> Result<bool> {
-        let (mut fits, mut unmeasured) = (true, 0);
+        let (mut fits, mut loaded) = (true, Loaded::default());
         self.backend.scan(table, &mut |_, key, value| {
             load(cache, key, value)?;
-            unmeasured += key.len() + value.len() + ROW_BYTES;
-            if unmeasured > (limit / 256).min(PART_BYTES) {
-                (fits, unmeasured) = (cache.memory() < limit, 0);
-            }
+            fits = !loaded.is_due(key, value, limit) || cache.memory() < limit;
             Ok(fits)
         })?;
         Ok(fits)
@@ -347,6 +344,22 @@ impl State<'_> {
             Ok(false)
         })?;
         Ok(found)
+    }
+}
+
+/// The bytes that a scan has loaded since it last measured its cache, which is too slow to do for each entry.
+#[derive(Default)]
+pub(super) struct Loaded(usize);
+
+impl Loaded {
+    /// Counts an entry, and returns whether it is time to compare the cache with `limit`.
+    pub(super) fn is_due(&mut self, key: &[u8], value: &[u8], limit: usize) -> bool {
+        self.0 += key.len() + value.len() + ROW_BYTES;
+        let is_due = self.0 > (limit / 256).min(PART_BYTES);
+        if is_due {
+            self.0 = 0;
+        }
+        is_due
     }
 }
 

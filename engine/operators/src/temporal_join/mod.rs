@@ -161,9 +161,13 @@ impl KeyedOperator for TemporalJoin {
         {
             self.emit(&rows, self.previous_ms, context)?;
         }
-        if !self.has_more() {
-            self.versions.found_all(self.watermark_ms);
-        }
+        // Later pages can need any version, and an eviction before them renumbers the slots.
+        let found_ms = if self.has_more() {
+            i64::MIN
+        } else {
+            self.watermark_ms
+        };
+        self.versions.found_all(found_ms);
         Ok(())
     }
 

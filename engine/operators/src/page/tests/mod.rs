@@ -23,8 +23,8 @@ use crate::testing::heap::{measure, unmeasured};
 use cases::{Case, FOUND, ROW, columns};
 
 const BUDGET: usize = 1 << 19;
-/// The cache, the copies of a few pages, and the input batch.
-const MOST_BYTES: isize = 5 * BUDGET as isize;
+/// A write of 1 MiB in a buffer of twice that size, the cache, and the copies of a few pages. The large rows alone have 4.5 MB.
+const MOST_BYTES: isize = (2 << 20) + 3 * BUDGET as isize;
 const LARGE_BYTES: usize = 12_000;
 /// The fan-out of operators that copy rows.
 const COPIES: usize = 400;

@@ -7,7 +7,7 @@ use weir_dataflow::{Error, Result, StateTable};
 use super::{AggregateTable, DISTINCT, GROUPS, Origin, VALUES, tables};
 use crate::accumulator::{Column, Prepared};
 use crate::codec::{Reader, following};
-use crate::state::backend::Lookups;
+use crate::state::backend::{Loaded, Lookups};
 use crate::state::{KeyFilter, State, Table};
 
 impl AggregateTable {
@@ -262,7 +262,7 @@ impl AggregateTable {
             return Ok(true);
         }
         let (prefix, whole) = (self.prefix.clone(), self.keys.len() as u32);
-        let (end, mut fits, mut entries) = (following(&prefix), true, 0usize);
+        let (end, mut fits, mut loaded) = (following(&prefix), true, Loaded::default());
         for table in tables(&self.plan) {
             for group in self.stored.clone() {
                 state.backend.scan_range(
@@ -272,8 +272,7 @@ impl AggregateTable {
                     end.as_deref(),
                     &mut |_, key, value| {
                         self.load_missing(table, &key[prefix.len()..], value, whole)?;
-                        fits = !entries.is_multiple_of(1024) || self.memory() <= limit;
-                        entries += 1;
+                        fits = !loaded.is_due(key, value, limit) || self.memory() <= limit;
                         Ok(fits)
                     },
                 )?;
