@@ -77,6 +77,11 @@ fn report(
         (_, changes) if !changes.is_empty() => format!("Changes of {name}:\n{changes}"),
         (version, _) => format!("Nothing differs from version {version} of {name}."),
     };
+    let has_other_code = response.changes.iter().any(|change| change.field == "code");
+    let code = match diff.code.trim_end() {
+        "" if has_other_code => "The code differs only in masked secrets, or is not a SQL script.",
+        code => code,
+    };
     let mut verdict = Vec::from_iter(
         response
             .verdict
@@ -103,7 +108,7 @@ fn report(
     let prose = [verdict, sample, Vec::from_iter(outcome)];
     let prose =
         prose.map(|lines| Vec::from_iter(lines.iter().map(|line| text::wrapped(line))).join("\n"));
-    let parts = [changes, diff.code.trim_end().to_owned()]
+    let parts = [changes, code.to_owned()]
         .into_iter()
         .chain(prose)
         .chain(diff.sinks.iter().map(sink));
