@@ -310,8 +310,9 @@ impl Builder {
             own.chain(route.previous.iter().map(|feeder| (1, feeder, previous)))
         {
             let uid = format!("conform-{target_input}-{}", feeder.node.operator.uid);
-            let is_deletion =
-                target_input == 1 && route.mode == Mode::Upsert && !route.skips_unchanged;
+            let is_deletion = target_input == 1
+                && route.mode == Mode::Upsert
+                && route.contents != v1::SinkContents::Complete;
             let key = is_deletion.then_some(&feeder.node.spec.primary_key[..]);
             if let Some(key) = key {
                 self.compute_only(key, ids[&feeder.node.vertex.id]);

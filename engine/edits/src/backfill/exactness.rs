@@ -238,7 +238,7 @@ pub fn follows_watermark(kind: &Kind) -> bool {
 
 /// The most that is known of each sink once this graph has run. `edit` is that of the state that it starts from.
 pub fn contents_after_edit<'a>(
-    start: Start<'a>,
+    start: Start<'_>,
     edit: &'a Edit,
     connectors: ConnectorRegistry,
 ) -> impl Fn(&v1::Sink) -> SinkContents + use<'a> {

@@ -328,7 +328,7 @@ impl Route<'_> {
         }
         if !is_complete {
             findings.warnings.insert(format!(
-                "table '{table}' gets no dead letter for a row on which the previous query fails too, even if that query never ran on it"
+                "table '{table}' may miss or repeat the dead letter of a row on which the previous query fails too, because that query has not run on all rows"
             ));
         }
         self.mode = Mode::Additions;

@@ -97,6 +97,10 @@ fn first_times(
             system: "source",
             message,
         }),
+        // A later file is no sign of missing input.
+        None if reader.split_count().is_none() => {
+            Ok(Vec::from_iter(times.into_values().flatten().min()))
+        }
         None => Ok(times.into_values().flatten().collect()),
     }
 }
@@ -108,6 +112,6 @@ fn clause(table: &str, times: &[i64]) -> Option<String> {
     Some(if first == last {
         clause
     } else {
-        format!("{clause}, but one of its splits only since {last} UTC")
+        format!("{clause}, but one partition or shard only since {last} UTC")
     })
 }
