@@ -176,9 +176,12 @@ pub fn rename_alias(script: &mut Script, random: &mut SmallRng) -> Option<()> {
 }
 
 pub fn reorder_source_columns(script: &mut Script, random: &mut SmallRng) -> Option<()> {
-    // These select by position.
+    // These select or store by position.
     let queries = script.queries().replace("(*)", "");
-    if queries.contains('*') || queries.contains("TABLE") {
+    if ["*", "TABLE", "MATCH_RECOGNIZE"]
+        .iter()
+        .any(|text| queries.contains(text))
+    {
         return None;
     }
     script.tables.choose_mut(random)?.columns.shuffle(random);

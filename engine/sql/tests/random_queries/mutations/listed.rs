@@ -503,6 +503,12 @@ fn guarding_a_division_changes_no_stored_value() {
 }
 
 #[test]
+fn groups_that_having_rejected_are_missing_after_its_removal() {
+    let large = script("SELECT shop FROM sales GROUP BY shop HAVING SUM(v) > 4");
+    check(NOT_EXACT, &[(NO_KEY, large, (" HAVING SUM(v) > 4", ""))]);
+}
+
+#[test]
 fn a_new_ttl_is_not_exact() {
     let totals = script("SELECT shop AS k, COUNT(*) AS a FROM sales GROUP BY shop");
     check(
