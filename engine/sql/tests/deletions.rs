@@ -153,6 +153,10 @@ fn a_join_on_the_key_normalizes_its_input_itself() {
         ),
         (
             &format!("SET 'table.exec.state.ttl' = '1 s'; {by_key}"),
+            true,
+        ),
+        (
+            "SELECT /*+ STATE_TTL('orders' = '1 s') */ qty FROM other JOIN orders USING (id)",
             false,
         ),
         (
@@ -165,7 +169,7 @@ fn a_join_on_the_key_normalizes_its_input_itself() {
             .into_iter()
             .flat_map(|vertex| vertex.chain);
         let is_captured =
-            operators.any(|it| matches!(it.kind, Some(Kind::Join(join)) if join.right_captured));
+            operators.any(|it| matches!(it.kind, Some(Kind::Join(join)) if join.right_captured && join.right_ttl_ms == 0));
         assert_eq!(
             (is_captured, normalizations(script).is_empty()),
             (is_own, is_own),

@@ -56,7 +56,10 @@ fn growing_state(plan: &PhysicalPlan, id: NodeId) -> Option<String> {
         {
             "every group"
         }
-        Kind::Join(spec) if spec.left_ttl_ms == 0 || spec.right_ttl_ms == 0 => {
+        Kind::Join(spec)
+            if (spec.left_ttl_ms == 0 && !spec.left_captured)
+                || (spec.right_ttl_ms == 0 && !spec.right_captured) =>
+        {
             "all rows of its inputs"
         }
         Kind::MultiJoin(spec) if spec.inputs.iter().any(|input| input.ttl_ms == 0) => {

@@ -104,6 +104,11 @@ impl Lowering<'_> {
                     }
                     _ => false,
                 };
+                // The rows of a normalization never expire.
+                let ttl_ms = |input: usize, events: &Option<RelRef>| match events {
+                    Some(_) => 0,
+                    None => join.state_ttl_ms[input].unwrap_or(self.state_ttl_ms()),
+                };
                 let spec = v1::Join {
                     holds_output: holds_output(rel),
                     stores_null_keys,
@@ -117,8 +122,8 @@ impl Lowering<'_> {
                     right_captured: right_events.is_some(),
                     left_retracts: join.left.updating,
                     right_retracts: join.right.updating,
-                    left_ttl_ms: join.state_ttl_ms[0].unwrap_or(self.state_ttl_ms()),
-                    right_ttl_ms: join.state_ttl_ms[1].unwrap_or(self.state_ttl_ms()),
+                    left_ttl_ms: ttl_ms(0, &left_events),
+                    right_ttl_ms: ttl_ms(1, &right_events),
                     left_primary_key: left_key,
                     right_primary_key: right_key,
                     ..pairs(join, condition)
@@ -148,11 +153,8 @@ impl Lowering<'_> {
             (&join.left, &join.left_keys),
             (&join.right, &join.right_keys),
         ][input];
-        let expires = self
-            .state_ttl_ms()
-            .max(join.state_ttl_ms[input].unwrap_or(0))
-            > 0;
-        if join.shape != JoinShape::Regular || expires {
+        let has_hint = join.state_ttl_ms[input].is_some_and(|ttl_ms| ttl_ms > 0);
+        if join.shape != JoinShape::Regular || has_hint {
             return None;
         }
         events_by(rel, join_key).filter(|_| !self.join_input_key(rel, join_key).is_empty())
