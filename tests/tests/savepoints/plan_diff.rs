@@ -3,9 +3,11 @@
 use std::path::Path;
 
 use serde_json::Value;
-use weir_tests::resume::{BOTH, Place, case, newest, parsed_text};
+use weir_tests::resume::{BOTH, Place, case, manifest_folder, parsed_text};
 use weir_tests::said::{Said, weir_says};
 use weir_tests::savepoints::{Case, Run};
+
+use super::state_evolution::planned_savepoint;
 
 /// Compares the savepoint of a case with its script after edits.
 fn compare(case: &Case, edits: &[(&str, &str)]) -> Said {
@@ -18,7 +20,8 @@ fn compare(case: &Case, edits: &[(&str, &str)]) -> Said {
     let file = place.input().join("new.sql");
     std::fs::write(&file, script).unwrap();
     let shown = |path: &Path| path.display().to_string();
-    let savepoint = shown(&newest(case.name));
+    let copy = planned_savepoint(case, &place, &Place::new(&[]));
+    let savepoint = shown(&manifest_folder(copy.path()));
     weir_says(&[
         "job",
         "plan",

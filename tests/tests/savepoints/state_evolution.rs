@@ -24,12 +24,18 @@ fn edited(case: &Case, edits: Edits<'_>) -> Vec<Value> {
         edits,
     );
     let earlier = Place::new(&[]);
-    let savepoint = moved(case, versions(case).last().unwrap(), &earlier);
-    let path = manifest_folder(savepoint.path()).join("_metadata");
-    let manifest = with_graph(&path, case, &place, &earlier);
-    std::fs::write(path, weir_snapshot::manifest::encode(&manifest)).unwrap();
+    let savepoint = planned_savepoint(case, &place, &earlier);
     place.run_script(&script, Some(savepoint.path()), 3).fine();
     parsed(&read_lines(&place.output()).unwrap())
+}
+
+/// A copy of the newest savepoint of a case, with the plan of a job that has read the input of `place` and written to `earlier`.
+pub(super) fn planned_savepoint(case: &Case, place: &Place, earlier: &Place) -> tempfile::TempDir {
+    let savepoint = moved(case, versions(case).last().unwrap(), earlier);
+    let path = manifest_folder(savepoint.path()).join("_metadata");
+    let manifest = with_graph(&path, case, place, earlier);
+    std::fs::write(path, weir_snapshot::manifest::encode(&manifest)).unwrap();
+    savepoint
 }
 
 /// A stored manifest with the plan of its script, as an application supplies that.

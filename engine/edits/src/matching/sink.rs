@@ -97,7 +97,7 @@ impl Check<'_> {
 
     /// An append-only sink without a key is not expected to revise its rows.
     fn is_revised(&self) -> bool {
-        self.is_updating || !self.sink.primary_key.is_empty()
+        self.is_updating || self.before.is_updating() || !self.sink.primary_key.is_empty()
     }
 
     fn limit_if_revised(&mut self, clause: &str) {

@@ -546,6 +546,14 @@ fn only_a_guard_that_gives_null_keeps_the_values() {
 }
 
 #[test]
+fn a_changelog_that_becomes_insert_only_lacks_the_rows_of_a_removed_filter() {
+    let shops = "CREATE TABLE shops (shop INT) WITH ('connector' = 'filesystem', 'path' = '/shops', 'format' = 'debezium-json');
+                 INSERT INTO shops SELECT shop FROM sales GROUP BY shop HAVING SUM(amount) > 40";
+    let edit = (" HAVING SUM(amount) > 40", "");
+    check("from now on", &[(shops, edit, "only to new changes")]);
+}
+
+#[test]
 fn a_removed_filter_is_named_as_such() {
     let filtered = format!(
         "SET 'execution.state-recovery.allow-changed-filters' = 'true'; {}",
