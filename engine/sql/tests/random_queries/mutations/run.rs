@@ -100,7 +100,7 @@ pub struct Run<'a> {
     pub cut: usize,
     /// Whether the part [`DELETIONS`] is read.
     pub deletes_all: bool,
-    /// The part at which the sources of a job without state begin to read, with all earlier parts.
+    /// The part at which a source begins to read in a run without edits, with all earlier parts.
     pub first_part: &'a dyn Fn(&v1::Source) -> usize,
 }
 
@@ -132,11 +132,14 @@ impl Run<'_> {
                 .map_err(stop(true))?;
             job.tick(NOW_MS).map_err(stop(true))?;
             let first_part = |uid: &str, source: &v1::Source| match &state {
-                None => (self.first_part)(source),
-                Some(state) if leg.start == Start::Edited && !state.contains_key(uid) => {
-                    leg.parts.start
+                Some(state) if leg.start == Start::Edited => {
+                    if state.contains_key(uid) {
+                        0
+                    } else {
+                        leg.parts.start
+                    }
                 }
-                Some(_) => 0,
+                _ => (self.first_part)(source),
             };
             let mut flush = |job: &mut Job| {
                 destination.write(leg.version, std::mem::take(&mut job.results));

@@ -187,7 +187,21 @@ impl Trial<'_> {
             let other = self.reference(records, Schedule::random(self.seed.wrapping_add(control)));
             other.is_ok_and(|other| other == expected)
         };
-        if (1..=controls).all(agrees) {
+        // A restore can change the order of stored rows, and so which row of a key is written last.
+        let restarts = [
+            (Start::Empty, 0),
+            (Start::Continued, 1),
+            (Start::Continued, 2),
+        ];
+        let restarted = restarts.map(|(start, part)| Leg {
+            start,
+            parts: part..part + 1,
+            ..*self.last()
+        });
+        let survives_restarts = self
+            .run(&restarted, records, schedule)
+            .is_ok_and(|other| other == expected);
+        if survives_restarts && (1..=controls).all(agrees) {
             Err(failure)
         } else {
             Ok(Finding::Undetermined)
