@@ -98,7 +98,7 @@ fn first_times(
             message,
         }),
         // A later file is no sign of missing input.
-        None if reader.split_count().is_none() => {
+        None if reader.split_count() < Some(2) => {
             Ok(Vec::from_iter(times.into_values().flatten().min()))
         }
         None => Ok(times.into_values().flatten().collect()),
