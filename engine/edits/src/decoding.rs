@@ -31,9 +31,7 @@ pub(crate) fn compare(
     connectors: ConnectorRegistry,
 ) -> Result<Decoding> {
     let (was, is) = (Record::of(old, connectors)?, Record::of(new, connectors)?);
-    let is_lenient = old.options.iter().any(|(key, value)| {
-        key.ends_with("ignore-parse-errors") && value.trim().eq_ignore_ascii_case("true")
-    });
+    let is_lenient = is_lenient(old);
     let (before, read) = (decode(&old.read_schema)?, decode(&new.read_schema)?);
     let table = &new.table;
     let column = |field: &FieldRef| {
@@ -61,6 +59,13 @@ pub(crate) fn compare(
     });
     let columns = read.fields().iter().map(column).collect();
     Ok(Decoding { records, columns })
+}
+
+/// Whether it skips a record, or reads NULL, instead of failing.
+pub(crate) fn is_lenient(source: &v1::Source) -> bool {
+    source.options.iter().any(|(key, value)| {
+        key.ends_with("ignore-parse-errors") && value.trim().eq_ignore_ascii_case("true")
+    })
 }
 
 /// The columns that are or contain NOT NULL values, and the types of the latter.

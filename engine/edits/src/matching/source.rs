@@ -17,11 +17,21 @@ pub(super) fn compare(
     old: &Old<'_>,
     new: &v1::OperatorDescription,
 ) -> Result<Findings> {
-    let mut findings = Findings::default();
+    let (mut findings, mut skips_deletions) = (Findings::default(), false);
     if let (Kind::Source(was), Kind::Source(is)) = (&old.stage.kind, &stage.kind) {
         let decoding =
             decoding::compare((was, context.previous.is_earlier), is, context.connectors)?;
-        stage.doubts.extend(decoding.records);
+        // Any change of the decoding may then skip the deletion of a row that was read.
+        skips_deletions = context.flow.is_updating(stage.index)
+            && [was, is].into_iter().any(decoding::is_lenient);
+        let of_columns = decoding
+            .columns
+            .iter()
+            .flatten()
+            .filter(|_| skips_deletions);
+        stage
+            .doubts
+            .extend(of_columns.cloned().chain(decoding.records));
         let read = stage.inputs.iter_mut().flat_map(|input| &mut input.columns);
         for (column, doubt) in read.zip(decoding.columns) {
             column.doubt = doubt;
@@ -29,7 +39,11 @@ pub(super) fn compare(
     }
     origins(old.description, new, &mut findings);
     for difference in differences::of_stages(context, &old.stage, stage) {
-        let (doubt, is_watermark) = (difference.doubt(), difference.has_rule(Rule::Watermark));
+        let (mut doubt, is_watermark) = (difference.doubt(), difference.has_rule(Rule::Watermark));
+        let is_option = difference.reason.starts_with("option ") && !is_watermark;
+        if skips_deletions && is_option && !difference.identifies_data() {
+            doubt.cause = Cause::Values;
+        }
         let is_seen = if difference.identifies_data() {
             let reason = &difference.reason;
             findings.limitations.push(format!(

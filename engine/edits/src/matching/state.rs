@@ -6,6 +6,7 @@ use arrow::datatypes::Field;
 use weir_common::impact::Rule;
 use weir_dataflow::Result;
 use weir_dataflow::schema::decode_schema;
+use weir_dataflow::types::LogicalType;
 use weir_layout::compare::{changes, check_operator};
 use weir_layout::tables::{Stored, has_undescribed_entries, running_calls, stored_calls};
 use weir_layout::types::sql_type;
@@ -20,7 +21,7 @@ use super::previous::Old;
 use super::rename::{rename_packed, renamed};
 use super::{Context, Findings, Objection, arguments, differences};
 use crate::change::{Change, WAY_TO_DROP};
-use crate::definition::{Cause, Doubt, Past};
+use crate::definition::{Cause, Doubt, Past, Retyping};
 use crate::meaning::aggregate;
 use crate::stage::Stage;
 use crate::subject::Subject;
@@ -91,11 +92,8 @@ pub(super) fn compare(
         Ok(migration) if migration.is_identity() => {}
         Ok(_) => findings.migration = Some(changes(&stored, new, [&was, &is])),
     }
-    let is_opaque =
-        matches!(&stage.kind, Kind::WindowAggregate(spec) if has_undescribed_entries(spec));
-    if is_opaque && findings.migration.is_some() {
-        refusals
-            .push("the distinct or collected values of a session cannot be migrated".to_owned());
+    if is_opaque(&stage.kind) && findings.migration.is_some() {
+        refusals.push("its distinct, collected or matched values cannot be migrated".to_owned());
     }
     if findings.incompatible.is_none() && !refusals.is_empty() {
         let (name, uid) = (&new.operator_name, &new.operator_uid);
@@ -168,12 +166,22 @@ impl Check<'_, '_> {
         }
     }
 
-    /// An operator fails on a stored NULL in a column that is NOT NULL.
-    fn nulls(&mut self, column: &Column, was: &Field) {
+    /// An operator fails on stored values whose type the migration does not see, and on a NULL in a column that is NOT NULL.
+    fn retyped(&mut self, column: &Column, was: &Field) {
+        let is = self.stage.inputs[column.input].fields[column.at].clone();
+        let [from, to] = [was, &is].map(LogicalType::from_field);
+        let is_encoded = is_opaque(&self.stage.kind)
+            || (was.data_type().is_nested() && from != Some(LogicalType::Variant));
+        if is_encoded && Retyping::of(from.as_ref(), to.as_ref()) != Retyping::Same {
+            let label = &column.label;
+            (self.refusals).push(format!(
+                "column {label} has another type, which cannot be migrated"
+            ));
+        }
         let required = |field: &Field| {
             usize::from(!field.is_nullable()) + sql_type(field).matches("NOT NULL").count()
         };
-        if required(was) < required(&self.stage.inputs[column.input].fields[column.at]) {
+        if required(was) < required(&is) {
             let reason = format!("column {} could be or contain NULL before", column.label);
             self.doubt(Doubt::new(Cause::Redefinition, reason), true);
         }
@@ -243,7 +251,7 @@ impl Check<'_, '_> {
                 };
                 match *origin {
                     Origin::Same(from) if column.is_used => {
-                        self.nulls(&column, &old.stage.inputs[input].fields[from]);
+                        self.retyped(&column, &old.stage.inputs[input].fields[from]);
                         self.doubted_values(&column);
                     }
                     Origin::Changed(from) if column.is_used && was_used(from) => {
@@ -542,6 +550,12 @@ impl Column {
                 || template.names().any(|name| name.contains(&token)),
         }
     }
+}
+
+/// Whether it stores values that its description leaves out.
+fn is_opaque(kind: &Kind) -> bool {
+    matches!(kind, Kind::MatchRecognize(_))
+        || matches!(kind, Kind::WindowAggregate(spec) if has_undescribed_entries(spec))
 }
 
 /// The calls that have accumulators.

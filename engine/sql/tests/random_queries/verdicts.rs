@@ -595,15 +595,29 @@ fn an_integer_that_did_not_fit_may_have_been_read_as_null() {
         "'debezium-json'",
         "'debezium-json', 'debezium-json.ignore-parse-errors' = 'true'",
     );
-    // Only a normalizer retracts the value that was read before.
-    let raw = format!("{NOT_NORMALIZED}{BY_BUYER}");
-    for (insert, kind) in [(BY_BUYER, "from now on"), (&raw, "refused")] {
-        let found = verdict(insert, &[lenient, ("buyer INT", "buyer BIGINT")]);
-        assert!(
-            found.starts_with(kind) && found.contains("read as NULL"),
-            "{found}"
-        );
-    }
+    let found = verdict(BY_BUYER, &[lenient, ("buyer INT", "buyer BIGINT")]);
+    assert!(
+        found.starts_with("refused") && found.contains("read as NULL"),
+        "{found}"
+    );
+    let lossy = ("'true')", "'true', 'debezium-json.lossless' = 'false')");
+    let found = verdict(BY_BUYER, &[lenient, lossy]);
+    assert!(
+        found.starts_with("refused") && found.contains("lossless"),
+        "{found}"
+    );
+}
+
+#[test]
+fn a_type_that_no_migration_converts_cannot_change() {
+    let collected = "INSERT INTO log SELECT CARDINALITY(ARRAY_AGG(amount))
+        FROM SESSION(TABLE sales PARTITION BY shop, DESCRIPTOR(ts), INTERVAL '1' HOUR) GROUP BY shop, window_start, window_end";
+    let distinct = TOTALS.replace("SUM(amount)", "COUNT(DISTINCT ARRAY[amount])");
+    let wider = ("amount INT", "amount BIGINT");
+    check(
+        "refused",
+        &[collected, &distinct].map(|insert| (insert, wider, "cannot be migrated")),
+    );
 }
 
 #[test]
