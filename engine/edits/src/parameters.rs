@@ -58,9 +58,7 @@ impl JobParameters {
         record_settings(&graph.options, &mut job);
         let (user_code, general) = (job.0.into_iter())
             .partition(|(_, parameter)| parameter.impact.rule() == Some(Rule::UserCode));
-        let operators = flow
-            .indexes()
-            .map(|index| of_operator(flow.operator(index), connectors));
+        let operators = flow.indexes().map(|at| of_operator(flow, at, connectors));
         Ok(Self {
             general: Parameters(general),
             user_code: Parameters(user_code),
@@ -98,8 +96,8 @@ impl JobParameters {
     }
 }
 
-fn of_operator(operator: &v1::Operator, connectors: ConnectorRegistry) -> Result<Parameters> {
-    let mut own = Parameters::default();
+fn of_operator(flow: &Flow<'_>, at: usize, connectors: ConnectorRegistry) -> Result<Parameters> {
+    let (operator, mut own) = (flow.operator(at), Parameters::default());
     record_fields("Operator", operator, &mut own)?;
     if let Some(table) = operator.jar().and_then(|jar| jar.table.as_ref()) {
         record_settings(&table.settings, &mut own);
@@ -119,6 +117,14 @@ fn of_operator(operator: &v1::Operator, connectors: ConnectorRegistry) -> Result
         Some(Kind::LookupJoin(v1::LookupJoin {
             table: Some(table), ..
         })) => tables::lookup(table, connectors, &mut own)?,
+        // TO_CHANGELOG shows whether mini-batches have merged the changes before it.
+        Some(Kind::ChangelogConversion(spec)) if !spec.from_codes => {
+            let mut before = flow
+                .indexes()
+                .filter(|it| flow.consumers(*it).contains(&at));
+            let sees_all = before.any(|it| flow.operator(it).every_change);
+            own.add("mini-batching", Impact::Results(Rule::FromNowOn), sees_all);
+        }
         _ => {}
     }
     Ok(own)

@@ -199,10 +199,11 @@ impl Check<'_> {
             return;
         }
         let is_implied = |new: &Definition| old.filters.iter().any(|old| implies(old, new));
+        let added = other_steps(context.flow, feed, old);
         // A LEFT lookup drops no row, and neither does the removal of any lookup.
         let is_narrower = !feed.filters.iter().all(is_implied)
-            || other_steps(context.flow, feed, old).any(|kind| kind != Some(v1::JoinKind::Left))
-            || other_steps(&context.previous.flow, old, feed).any(|kind| kind.is_none());
+            || added.iter().any(|kind| *kind != Some(v1::JoinKind::Left))
+            || other_steps(&context.previous.flow, old, feed).contains(&None);
         if feed.is_updating && is_narrower {
             let reason = "a filter or join on its updating input is new or has changed";
             self.object(format!("{reason}, {STALE_ROWS}"), None);
@@ -284,11 +285,7 @@ impl Check<'_> {
 }
 
 /// For each step of `feed` that `other` lacks, its kind if it is a lookup.
-fn other_steps(
-    flow: &Flow<'_>,
-    feed: &Feed,
-    other: &Feed,
-) -> impl Iterator<Item = Option<v1::JoinKind>> + use<> {
+fn other_steps(flow: &Flow<'_>, feed: &Feed, other: &Feed) -> Vec<Option<v1::JoinKind>> {
     let mut known = Vec::from_iter(other.steps.iter().map(Definition::shape));
     let mut kinds = Vec::new();
     for (step, index) in feed.steps.iter().zip(&feed.step_operators) {
@@ -299,7 +296,7 @@ fn other_steps(
             (None, _) => kinds.push(None),
         }
     }
-    kinds.into_iter()
+    kinds
 }
 
 /// The feeds of a sink's input as they would be without the materializer in front of it.

@@ -321,3 +321,11 @@ fn an_edit_of_which_rows_a_table_function_yields_is_not_exact() {
         &[(joined, ("(x) ON x > 1", "(x) ON (u.x > 1)"), "")],
     );
 }
+
+#[test]
+fn to_changelog_shows_whether_changes_were_merged() {
+    let changes = "SET 'table.exec.mini-batch.enabled' = 'true';
+        INSERT INTO keyed SELECT shop, COUNT(*) FROM TO_CHANGELOG(input => (SELECT shop, MAX(amount) AS m FROM sales GROUP BY shop)) GROUP BY shop";
+    let edit = ("enabled' = 'true'", "enabled' = 'false'");
+    check("from now on", &[(changes, edit, "mini-batching")]);
+}
