@@ -143,9 +143,10 @@ impl Case<'_> {
         };
         let story = history.story_with(&new, &format!("{mutations}: {summary}"));
         let kind = judged.ok().map(|verdict| verdict.kind());
-        // The first row of a key is stored as one value, whose fields cannot be reordered.
-        let (was, is) = (&old.script.sink, &new.script.sink);
-        let is_exempt = is.on_conflict.ends_with("NOTHING") && is.first != was.first;
+        // The first or last row of a key is stored as one value, whose fields cannot be reordered.
+        // TO_CHANGELOG shows the changes that mini-batches merge.
+        let is_exempt =
+            summary.contains("VALUE($row)' changed") || summary.contains("mini-batching of");
         if effect == Effect::Harmless && !is_exempt && kind != Some(Verdict::Exact) {
             self.failures
                 .push(Failure::InexactVerdict.in_case(&story).to_string());
