@@ -34,21 +34,16 @@ pub(crate) fn uncommitted(
         })
         .map(|part| {
             let name = part.operator_name.as_str();
-            (
-                part.operator_uid.as_str(),
-                name.strip_prefix("Sink: ").unwrap_or(name),
-            )
+            let table = name.strip_prefix("Sink: ").unwrap_or(name);
+            (part.operator_uid.as_str(), table)
         })
         .collect()
 }
 
 /// The SQL names of the sinks whose output may be uncommitted. The manifest must have the status of its commit marker.
 pub fn uncommitted_tables(manifest: &v1::Manifest, connectors: ConnectorRegistry) -> Vec<String> {
-    let tables = BTreeSet::from_iter(
-        uncommitted(manifest, connectors)
-            .into_iter()
-            .map(|(_, table)| table),
-    );
+    let sinks = uncommitted(manifest, connectors);
+    let tables = BTreeSet::from_iter(sinks.into_iter().map(|(_, table)| table));
     tables.into_iter().map(str::to_owned).collect()
 }
 

@@ -105,7 +105,9 @@ impl Entry<'_> {
         start.state = state;
         let sources = inputs::sources(start, &history.identities, history.connectors)?;
         let skipped = (&ledger.skipped[..], &history.skipped[..]);
-        ledger.skipped = skips::lacking(skipped, (start.graph, state), history.connectors);
+        let lacking = skips::lacking(skipped, (start.graph, state), history.connectors);
+        let has_new_skip = state.is_some() && lacking.iter().any(|new| !skipped.0.contains(new));
+        ledger.skipped = lacking;
         (ledger.serial, ledger.uncommitted) = (ledger.serial + 1, None);
         let mut read = BTreeSet::new();
         let mut feeds = Vec::new();
@@ -130,7 +132,7 @@ impl Entry<'_> {
             }
             entry.is_in_state &= state.is_some();
         }
-        let written = self.add_sinks(&mut ledger, &sources);
+        let written = self.add_sinks(&mut ledger, &sources, has_new_skip);
         for index in 0..ledger.sinks.len() {
             let is_own = |feed: &&Feed<'_>| {
                 ledger.sinks[index]
@@ -198,8 +200,8 @@ impl Entry<'_> {
         id
     }
 
-    /// Moves their entries to the end, and returns their number.
-    fn add_sinks(&self, ledger: &mut v1::Ledger, sources: &[Source<'_>]) -> usize {
+    /// Moves their entries to the end, and returns their number. The job `skips` a record that it may have read after its last checkpoint.
+    fn add_sinks(&self, ledger: &mut v1::Ledger, sources: &[Source<'_>], skips: bool) -> usize {
         let (flow, mut written) = (Flow::new(self.start.graph), Vec::<v1::LedgerSink>::new());
         for operator in flow.indexes().map(|index| flow.operator(index)) {
             let Some(Kind::Sink(sink)) = &operator.kind else {
@@ -243,8 +245,9 @@ impl Entry<'_> {
                 let has_partial_keys = ways.iter().any(|(source, output)| {
                     source.takes_state && output.passes_empty_state && !output.keeps_keys
                 });
+                let has_skipped = skips && !self.history.connectors.is_transactional(sink);
                 entry.set_contents(match (self.contents)(sink) {
-                    _ if has_other_rows || has_partial_keys => SinkContents::Unknown,
+                    _ if has_other_rows || has_partial_keys || has_skipped => SinkContents::Unknown,
                     // The edit concerns other tables.
                     SinkContents::Partial
                         if !entry.is_detached && entry.query_digest == query_digest =>

@@ -421,6 +421,15 @@ async fn an_edit_after_a_drain_is_not_exact() {
 }
 
 #[tokio::test]
+async fn a_record_that_is_skipped_after_the_last_checkpoint_may_have_left_its_key() {
+    let mut world = running(ONE).await;
+    let value = world.tables.length + 20;
+    world.skip(Row { stream: 'a', value }).await;
+    world.catch_up().await.unwrap();
+    assert_keeps_keys(&mut world, ONE).await;
+}
+
+#[tokio::test]
 async fn a_skip_outlives_other_names_and_a_backfill_removes_a_record_that_was_read() {
     let record = |value| Row { stream: 'a', value };
     let mut world = running(ONE).await;
