@@ -1,5 +1,6 @@
 //! Runs jobs one after the other, each on its parts of the input.
 
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::ops::Range;
 
 use rand::rngs::SmallRng;
@@ -49,6 +50,8 @@ pub struct Schedule {
     seed: u64,
     setup: Setup,
     records_at_once: usize,
+    /// Within a part, the tables come one after the other, in a random order.
+    is_by_table: bool,
 }
 
 impl Schedule {
@@ -60,6 +63,7 @@ impl Schedule {
                 memory_bytes: 64 << 20,
             },
             records_at_once: 8,
+            is_by_table: false,
         }
     }
 
@@ -72,6 +76,7 @@ impl Schedule {
                 memory_bytes: 64 << 20,
             },
             records_at_once: [1, 3, 100][random.random_range(0..3)],
+            is_by_table: random.random(),
         }
     }
 }
@@ -186,7 +191,11 @@ impl Run<'_> {
         first_part: &dyn Fn(&str, &v1::Source) -> usize,
     ) -> Result<Snapshot> {
         let earlier = Vec::from_iter(self.records.iter().filter(|record| record.part < part));
-        let own = Vec::from_iter(self.records.iter().filter(|record| record.part == part));
+        let mut own = Vec::from_iter(self.records.iter().filter(|record| record.part == part));
+        if self.schedule.is_by_table {
+            let hasher = BuildHasherDefault::<DefaultHasher>::new();
+            own.sort_by_key(|record| hasher.hash_one((self.schedule.seed, &record.path)));
+        }
         let deliveries =
             std::iter::once(earlier.as_slice()).chain(own.chunks(self.schedule.records_at_once));
         for (number, records) in deliveries.enumerate() {

@@ -13,7 +13,7 @@ use super::run::{Leg, Outcome, Run, Schedule, Start, Stop};
 use super::script::{CHANGES, Version};
 
 /// How many other schedules must agree before a difference counts.
-const CONTROLS: u64 = 60;
+const CONTROLS: u64 = 24;
 
 /// What the verdicts so far guarantee. Deletions always stay right.
 #[derive(Debug, Clone, PartialEq)]
