@@ -509,6 +509,41 @@ fn groups_that_having_rejected_are_missing_after_its_removal() {
 }
 
 #[test]
+fn stored_rows_must_fit_their_new_types() {
+    let sums = "SELECT ts AS k, SUM(v) OVER (PARTITION BY shop ORDER BY ts ROWS BETWEEN 2 PRECEDING AND CURRENT ROW) AS a FROM clicks";
+    let sessions = "SELECT shop AS k, info, window_end FROM TABLE(SESSION(TABLE clicks PARTITION BY shop, DESCRIPTOR(ts), INTERVAL '4' SECOND))";
+    let sessions = script(sessions).replace("v INT", "info ROW<city STRING>");
+    check(
+        REFUSED,
+        &[
+            (KEYED, script(sums), ("v INT", "v INT NOT NULL")),
+            (KEYED, sessions, ("ROW<city", "ROW<zip DOUBLE, city")),
+        ],
+    );
+}
+
+#[test]
+fn stricter_decoding_must_not_skip_deletions() {
+    let lossy = ", 'debezium-json.lossless' = 'false'";
+    let rows = ignoring_errors(&script("SELECT id AS k, v FROM orders"))
+        .replace("'true'", &format!("'true'{lossy}"));
+    check(REFUSED, &[(KEYED, rows, (lossy, ""))]);
+}
+
+#[test]
+fn mini_batches_change_what_to_changelog_emits() {
+    let changes = "SELECT sums.op AS k, COUNT(*) AS a FROM TO_CHANGELOG(input => (SELECT shop, SUM(v) AS n FROM sales GROUP BY shop)) AS sums GROUP BY sums.op";
+    check(
+        NOT_EXACT,
+        &[(
+            KEYED,
+            script(&format!("{MINI_BATCH} {changes}")),
+            (MINI_BATCH, ""),
+        )],
+    );
+}
+
+#[test]
 fn a_new_ttl_is_not_exact() {
     let totals = script("SELECT shop AS k, COUNT(*) AS a FROM sales GROUP BY shop");
     check(
