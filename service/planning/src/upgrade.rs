@@ -103,8 +103,9 @@ pub(crate) async fn ledger(
 
 /// Adds what the ledger of release 0.3.0 lacks. That release did not note which edits, skips and failed versions leave keys behind.
 pub(crate) fn complete_ledger(ledger: &mut v1::Ledger, state: &v1::ApplicationState) {
+    // A failure of the current version leaves only keys of its own query.
     let is_complete = state.sink_contents() == v1::SinkContents::Complete
-        && state.bad_versions.is_empty()
+        && state.bad_versions.iter().all(|bad| *bad == state.version)
         && state.skipped_records.is_empty();
     for sink in ledger.sinks.iter_mut().filter(|_| is_complete) {
         (sink.contents).get_or_insert(v1::SinkContents::Complete.into());

@@ -474,6 +474,7 @@ async fn a_ledger_of_the_previous_release_is_trusted_only_without_signs_of_other
     use v1::SinkContents::{Complete, Partial};
     for (contents, bad_versions, kind) in [
         (Complete, vec![], Verdict::Exact),
+        (Complete, vec![1], Verdict::Exact),
         (Complete, vec![7], Verdict::FromNowOn),
         (Partial, vec![], Verdict::FromNowOn),
     ] {
