@@ -1,7 +1,7 @@
 //! Follows an operation to its end and reports the outcome.
 
 use std::io::{Write, stdout};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context, anyhow};
 use serde_json::{Value, json};
@@ -23,10 +23,6 @@ use crate::process::Interrupts;
 
 /// Keeps the loop from spinning if the service answers without waiting.
 const POLL_PAUSE: Duration = Duration::from_millis(10);
-/// A job without a checkpoint is watched until its sources have been reading for the first duration, and at most for the second.
-const WATCH_READING: Duration = Duration::from_millis(300);
-const WATCH_MAX: Duration = Duration::from_secs(5);
-const WATCH_PAUSE: Duration = Duration::from_millis(100);
 
 /// A command that changes one application.
 pub struct Command {
@@ -148,7 +144,6 @@ impl Command {
         outcome.map(drop)
     }
 
-    /// Fails if the job that the operation has started has failed already.
     async fn outcome(&mut self, operation: &v1::ApplicationOperation) -> anyhow::Result<String> {
         let (name, snapshot) = (&self.name, &operation.snapshot);
         let suffix = match (operation.status(), operation.kind()) {
@@ -161,58 +156,12 @@ impl Command {
             (_, Kind::Stop) if !snapshot.is_empty() => format!(", snapshot {snapshot}"),
             _ => String::new(),
         };
-        let response = self.watch_new_job(operation).await?;
+        let response = self.api.through_outage().application(name).await?;
         if operation.kind() == Kind::Stop {
             text::warn(text::uncommitted_output(&response).as_slice());
         }
         Ok(text::headline(&response.application.unwrap_or_default()) + &suffix)
     }
-
-    /// The status of the application. An operation without a probation ends before its job has read a row.
-    async fn watch_new_job(
-        &mut self,
-        operation: &v1::ApplicationOperation,
-    ) -> anyhow::Result<v1::GetApplicationResponse> {
-        let (name, mut deadline) = (&self.name, Instant::now() + WATCH_MAX);
-        loop {
-            let response = self.api.through_outage().application(name).await?;
-            let Some((details, job)) = (response.job.as_ref())
-                .and_then(|details| Some((details, details.job.as_ref()?)))
-                .filter(|(_, job)| {
-                    has_succeeded(operation) && job.submitted_ms >= operation.started_ms
-                })
-            else {
-                return Ok(response);
-            };
-            let is_proven = !details.checkpoints.is_empty();
-            let is_restarting = job.state() == v1::JobState::Restarting && !job.error.is_empty();
-            if job.state() == v1::JobState::Failed || (is_restarting && !is_proven) {
-                let outlook = if is_restarting {
-                    " and is restarting"
-                } else {
-                    ""
-                };
-                let message = format!(
-                    "{name} started, but its job has failed{outlook}: {}",
-                    job.error
-                );
-                return Err(Problem::new(ErrorCode::JobFailed, message).into());
-            }
-            if is_reading(details) {
-                deadline = deadline.min(Instant::now() + WATCH_READING);
-            }
-            if is_proven || job.ended_ms > 0 || Instant::now() >= deadline {
-                return Ok(response);
-            }
-            tokio::time::sleep(WATCH_PAUSE).await;
-        }
-    }
-}
-
-/// Whether subtasks have reported, and the sources among them are in contact with their systems.
-fn is_reading(job: &v1::GetJobResponse) -> bool {
-    let mut contacts = job.activity.iter().flat_map(|activity| &activity.contact);
-    !job.activity.is_empty() && contacts.all(|contact| contact.outage.is_none())
 }
 
 pub fn has_succeeded(operation: &v1::ApplicationOperation) -> bool {

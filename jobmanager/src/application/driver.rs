@@ -37,6 +37,7 @@ pub(super) async fn run(applications: Arc<Applications>, name: String, link: Arc
         pinned: BTreeSet::new(),
         failures: 0,
         owned_since_ms: None,
+        running_since_ms: None,
     };
     tokio::select! {
         () = async { while driver.step().await {} } => {}
@@ -57,6 +58,7 @@ struct Driver {
     failures: u32,
     /// Since when this leader has owned the application. The time before a recovery uses up no timeout.
     owned_since_ms: Option<i64>,
+    running_since_ms: Option<i64>,
 }
 
 impl Driver {
@@ -78,6 +80,11 @@ impl Driver {
         let monotonic_ms = self.applications.term.monotonic_ms();
         let owned_since_ms = self.owned_since_ms.unwrap_or(monotonic_ms);
         self.owned_since_ms = record.state().taken_by.is_empty().then_some(owned_since_ms);
+        let running_since_ms = self.running_since_ms.unwrap_or(monotonic_ms);
+        let running = job
+            .as_ref()
+            .filter(|it| it.state() == v1::JobState::Running);
+        self.running_since_ms = running.map(|_| running_since_ms);
         let has_profiles = !self.applications.env.config.profiles.is_empty();
         let new_job_id = JobId::random();
         let observation = Observation {
@@ -89,6 +96,7 @@ impl Driver {
             job_waits: status.is_some_and(|status| {
                 !status.attaching && !status.waiting.is_empty() && status.waiting != HANDOVER
             }),
+            running_ms: running.map_or(0, |_| monotonic_ms - running_since_ms),
             replay: replay.as_deref(),
             completed_round: replay_status.map_or(0, |status| status.completed_round),
             follows_interruption: super::backfill::follows_interruption(

@@ -10,13 +10,14 @@ use weir_proto::v1::restore::Kind as RestoreKind;
 
 use super::draft::shortened;
 use super::uncertain::settle_uncertainty;
-use super::world::Pass;
-use super::world::failure;
+use super::world::{GRACE_MS, Pass, failure};
 use super::{Effect, Outcome, record};
 use crate::spec::SpecExt as _;
 
 /// A start is reported as failed after so many failures in a row. The job keeps trying.
 const START_FAILURES_MAX: u32 = 3;
+/// The first checkpoint of a job without a probation can precede its first rows, which get this long to fail.
+const FIRST_ROWS_MS: i64 = 500;
 
 impl Pass<'_> {
     pub(super) fn enter_launch(&mut self, progress: &mut v1::OperationProgress) {
@@ -200,12 +201,29 @@ impl Pass<'_> {
         let runs = self.job_state() == v1::JobState::Running && !progress.on_probation;
         if runs || self.job_has_checkpoint() {
             self.keep_start_point(progress);
-            return self.has_started(progress);
+            if !self.may_fail_at_once(progress) {
+                return self.has_started(progress);
+            } else if self.job_state() == v1::JobState::Running {
+                return;
+            }
         }
         match progress.on_probation {
             true => self.watch_probation(progress),
             false => self.watch_start(progress),
         }
+    }
+
+    /// Whether the operation watches its job a little longer, so that it fails with a job that fails on its first rows.
+    fn may_fail_at_once(&self, progress: &v1::OperationProgress) -> bool {
+        let is_awaited = !progress.on_probation
+            && !progress.background
+            && !self.draft.has_error(progress.operation_id)
+            && self.successor().is_none();
+        is_awaited
+            && match self.job_has_checkpoint() {
+                true => self.job_restarts() == 0 && self.world.running_ms < FIRST_ROWS_MS,
+                false => self.world.running_ms < GRACE_MS,
+            }
     }
 
     /// Any failure ends the probation. After a restart, a new source that starts at "latest" would

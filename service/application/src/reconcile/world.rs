@@ -196,6 +196,8 @@ pub struct Observation<'a> {
     pub job: Option<&'a v1::JobRecord>,
     /// The job waits for slots.
     pub job_waits: bool,
+    /// How long this leader has seen the job running without interruption.
+    pub running_ms: i64,
     /// The replay job of a backfill.
     pub replay: Option<&'a v1::JobRecord>,
     /// The round after which that job waits; 0 if it does not.

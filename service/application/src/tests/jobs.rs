@@ -70,6 +70,7 @@ pub struct Job {
     pub code: Code,
     /// The round after which a replay waits.
     pub completed_round: u32,
+    pub running_since_ms: i64,
     /// The position of its latest restore point, and the current one.
     saved: u64,
     position: u64,
@@ -99,6 +100,7 @@ impl Job {
                 ..Default::default()
             },
             completed_round: 0,
+            running_since_ms: 0,
             saved,
             position: saved,
         }
@@ -181,6 +183,7 @@ impl Job {
                     "{path} is gone"
                 );
                 self.record.set_state(JobState::Running);
+                self.running_since_ms = now_ms;
             }
             JobState::Running => self.process(outside, now_ms),
             JobState::Cancelling => self.record.set_state(JobState::Canceled),

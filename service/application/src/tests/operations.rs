@@ -142,6 +142,35 @@ fn a_corrected_deployment_continues_after_a_failure() {
 }
 
 #[test]
+fn a_first_deployment_fails_with_a_job_that_fails_at_once() {
+    for seed in 0..10 {
+        for (code, status, error) in [
+            (Code::Fatal, Status::Failed, "version 1 failed: bad row"),
+            (Code::CrashLoop, Status::Failed, "it keeps trying"),
+            (Code::Flaky, Status::Successful, ""),
+            (Code::Hanging, Status::Successful, ""),
+        ] {
+            let operation = World::new(seed).complete(update(code));
+            assert_eq!(operation.status(), status, "{operation:?}");
+            assert!(operation.error.contains(error), "{operation:?}");
+        }
+    }
+}
+
+#[test]
+fn a_start_fails_although_a_checkpoint_has_preceded_the_bad_row() {
+    let mut world = World::new(1);
+    let id = world.request(update(Code::Good)).unwrap().unwrap();
+    world.run_until(|world| world.outside.committed > 1);
+    world.active_job().unwrap().code = Code::Fatal;
+    world.assert_consistent();
+    let operation = world.record().operation(id).unwrap();
+    assert_eq!(operation.status(), Status::Failed, "{operation:?}");
+    succeed(&mut world, update(Code::Good));
+    assert_output_continues(&mut world);
+}
+
+#[test]
 fn a_job_that_cannot_take_a_savepoint_can_be_updated_and_stopped() {
     for code in [Code::CrashLoop, Code::Hanging] {
         for command in [update(Code::Good), STOP] {

@@ -248,6 +248,8 @@ impl World {
             limits: LIMITS,
             job: job.map(|job| &job.record),
             job_waits: job.is_some_and(|job| !job.has_ended() && job.parallelism() > self.slots),
+            running_ms: (job.filter(|job| job.runs()))
+                .map_or(0, |job| self.now_ms - job.running_since_ms),
             replay: replay.map(|job| &job.record),
             completed_round: replay.map_or(0, |job| job.completed_round),
             follows_interruption: false,

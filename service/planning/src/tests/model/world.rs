@@ -443,6 +443,7 @@ impl World {
                 .index_of(&state.job_id)
                 .map(|index| &self.jobs[index].record),
             job_waits: false,
+            running_ms: i64::MAX,
             replay: replay.map(|job| &job.record),
             completed_round: replay.map_or(0, |job| job.completed_round),
             follows_interruption: false,
