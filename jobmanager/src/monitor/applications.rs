@@ -76,9 +76,9 @@ pub fn summarize(monitor: &Monitor, record: &v1::ApplicationRecord) -> v1::Appli
     let report = monitor.applications.autoscaling().report(&record.name);
     let report = report.filter(|_| state.job_active).unwrap_or_default();
     let job = monitor.term.view().job(&state.job_id);
-    let health = match job.filter(|job| !has_ended(job.state())) {
-        Some(job) => health_of_job(monitor, record, &job, &report),
-        None => health::without_job(&record.name, state),
+    let health = match job.as_deref() {
+        Some(job) if !has_ended(job.state()) => health_of_job(monitor, record, job, &report),
+        last => health::without_job(&record.name, state, last),
     };
     v1::ApplicationSummary {
         name: record.name.clone(),

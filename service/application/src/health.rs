@@ -26,7 +26,7 @@ use restarts::Restarts;
 use watermarks::Watermarks;
 use wording::{Deployment, duration};
 
-use crate::reconcile::{choice_of_state, uncertain_checkpoint};
+use crate::reconcile::{choice_of_state, ends_with_drain, uncertain_checkpoint};
 
 /// Starting a task manager, or a single restart, normally takes less than this.
 const CAPACITY_AFTER_MS: i64 = 3_000;
@@ -145,9 +145,24 @@ impl HealthTracker {
     }
 }
 
-/// The health of an application that has no active job.
-pub fn without_job(application: &str, state: &v1::ApplicationState) -> ApplicationHealth {
-    let start = format!("`weir app start {application}`");
+/// The health of an application that has no active job. `last` is the one that has ended.
+pub fn without_job(
+    application: &str,
+    state: &v1::ApplicationState,
+    last: Option<&v1::JobRecord>,
+) -> ApplicationHealth {
+    let pending = state.pending_restore.as_ref().map(v1::Restore::kind);
+    let resumes = matches!(
+        pending,
+        None | Some(RestoreKind::Unspecified | RestoreKind::Latest)
+    );
+    let latest = state.resume.as_ref().filter(|_| resumes);
+    let is_drained =
+        (last.zip(latest)).is_some_and(|(job, point)| ends_with_drain(job, &point.path));
+    let start = match is_drained {
+        true => format!("`weir app start {application} --allow-repeated-output`"),
+        false => format!("`weir app start {application}`"),
+    };
     let is_waiting = state.queue.is_empty() && state.taken_by.is_empty();
     if let Some(uncertain) = uncertain_checkpoint(state).filter(|_| is_waiting) {
         let choice = choice_of_state(uncertain, state.resume.as_ref());
@@ -178,6 +193,11 @@ pub fn without_job(application: &str, state: &v1::ApplicationState) -> Applicati
             Condition::NotRunning,
             "the job has processed all its input",
             "",
+        ),
+        Ending::Stopped if is_drained => health(
+            Condition::NotRunning,
+            "the application was stopped with a drain, which has emitted its open windows",
+            format!("to continue although further rows emit them again, run {start}"),
         ),
         Ending::Stopped | Ending::Unspecified => health(
             Condition::NotRunning,

@@ -51,6 +51,7 @@ pub use ownership::{check_owned, recovered, relocate};
 pub use record::{RecordExt, VersionExt};
 pub use request::{Command, Deploy, Refusal, Request};
 pub use rollback::{rollback_default, undo_choice_of_state};
+pub use stop::ends_with_drain;
 pub use stored_plan::stored_plan_refusal;
 pub use uncertain::{choice_of_state, set_uncertain_checkpoint, uncertain_checkpoint};
 use world::Pass;

@@ -380,13 +380,38 @@ fn an_application_without_a_job_says_why() {
             error: "division by zero".to_owned(),
             ..Default::default()
         };
-        without_job("orders", &state)
+        without_job("orders", &state, None)
     };
     assert_eq!(of(Ending::Failed).condition(), Condition::Failed);
     assert_says(&of(Ending::Failed), "division", "weir app start orders");
     let causes = BTreeSet::from([Ending::Stopped, Ending::Finished].map(|it| of(it).cause));
     assert_eq!(causes.len(), 2);
     assert_eq!(of(Ending::Finished).condition(), Condition::NotRunning);
+}
+
+#[test]
+fn the_start_after_a_drain_is_advised_with_its_permission() {
+    let mut job = v1::JobRecord {
+        state: JobState::Finished.into(),
+        checkpoints: vec![v1::CheckpointInfo::default()],
+        ..Default::default()
+    };
+    let mut state = v1::ApplicationState {
+        ending: Ending::Stopped.into(),
+        resume: Some(v1::RestorePoint::default()),
+        ..Default::default()
+    };
+    let plain = "run `weir app start orders`";
+    assert_eq!(without_job("orders", &state, Some(&job)).next_step, plain);
+    job.stop_drains = true;
+    assert_says(
+        &without_job("orders", &state, Some(&job)),
+        "stopped with a drain",
+        "`weir app start orders --allow-repeated-output`",
+    );
+    let pending = state.pending_restore.insert(v1::Restore::default());
+    pending.set_kind(v1::restore::Kind::None);
+    assert_eq!(without_job("orders", &state, Some(&job)).next_step, plain);
 }
 
 #[test]

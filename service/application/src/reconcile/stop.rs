@@ -10,6 +10,12 @@ use super::operation::EndStep;
 use super::world::{GRACE_MS, Pass, failure};
 use super::{Effect, Outcome, layout};
 
+/// Whether the state at `path` is what a drain of this job has left.
+pub fn ends_with_drain(job: &v1::JobRecord, path: &str) -> bool {
+    let is_last = job.checkpoints.last().is_some_and(|last| last.path == path);
+    job.stop_drains && job.state() == v1::JobState::Finished && is_last
+}
+
 impl Pass<'_> {
     /// Returns whether the job has ended.
     pub(super) fn end_job(&mut self, progress: &mut v1::OperationProgress, step: EndStep) -> bool {

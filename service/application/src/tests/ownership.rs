@@ -134,7 +134,7 @@ fn only_a_submitted_job_settles_an_uncertain_checkpoint() {
     world.storage_is_down = true;
     assert_ne!(world.complete(start()).error, "");
     assert_eq!(uncertain_checkpoint(world.state()), Some(UNCERTAIN));
-    let health = without_job("app", world.state());
+    let health = without_job("app", world.state(), None);
     assert!(format!("{health:?}").contains(UNCERTAIN), "{health:?}");
 
     world.storage_is_down = false;

@@ -1,6 +1,6 @@
 //! Refuses to continue after a stop with a drain, which has emitted the open windows.
 
-use weir_application::reconcile::RecordExt as _;
+use weir_application::reconcile::{RecordExt as _, ends_with_drain};
 use weir_common::problem::{Action, ErrorCode, Problem};
 use weir_proto::v1;
 use weir_snapshot::SnapshotError;
@@ -57,9 +57,4 @@ pub(crate) async fn check_not_drained(context: Context<'_>, restore: &v1::Restor
         }
         _ => Ok(()),
     }
-}
-
-fn ends_with_drain(job: &v1::JobRecord, path: &str) -> bool {
-    let is_last = job.checkpoints.last().is_some_and(|last| last.path == path);
-    job.stop_drains && job.state() == v1::JobState::Finished && is_last
 }

@@ -193,7 +193,11 @@ fn next_step(advice: &str, application: &str, is_stopped: bool) -> String {
     } else {
         format!("change the annotation {REDEPLOY_ANNOTATION}")
     };
-    advice.replace(&format!("run `weir app start {application}`"), &start)
+    let command = format!("run `weir app start {application}");
+    let permitted = format!("set restore.allow_repeated_output: true, and {start}");
+    advice
+        .replace(&format!("{command} --allow-repeated-output`"), &permitted)
+        .replace(&format!("{command}`"), &start)
 }
 
 fn healthy(desired: &Desired, observed: &Observed) -> Finding {
@@ -268,5 +272,9 @@ mod tests {
         let advice = "run `weir app start orders`";
         assert_eq!(next_step(advice, "orders", true), "set state: running");
         assert!(next_step(advice, "orders", false).ends_with(REDEPLOY_ANNOTATION));
+        assert_eq!(
+            next_step("run `weir app start a --allow-repeated-output`", "a", true),
+            "set restore.allow_repeated_output: true, and set state: running"
+        );
     }
 }
