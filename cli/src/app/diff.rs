@@ -7,6 +7,7 @@ use anyhow::Context as _;
 use clap::Args;
 use weir_common::config::Config;
 use weir_common::problem::{ErrorCode, Problem};
+use weir_planning::changes;
 use weir_proto::v1;
 use weir_proto::v1::deploy_application_response::Change;
 use weir_status::application as json;
@@ -72,7 +73,7 @@ fn report(
     response: &v1::DeployApplicationResponse,
     diff: &v1::ApplicationDiff,
 ) -> String {
-    let changes = match (diff.from_version, text::changes(&response.changes, "  ")) {
+    let changes = match (diff.from_version, changes::text(&response.changes, "  ")) {
         _ if response.change() == Change::Create => format!("{name} would be created."),
         (_, changes) if !changes.is_empty() => format!("Changes of {name}:\n{changes}"),
         (version, _) => format!("Nothing differs from version {version} of {name}."),

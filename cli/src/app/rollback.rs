@@ -28,19 +28,23 @@ pub async fn run(config: &Config, args: RollbackArgs) -> anyhow::Result<()> {
     };
     let response = command.api.rollback_application(request).await?;
     text::warn(&response.warnings);
-    let fields = json::rollback(&command.name, &response, args.dry_run);
+    let changes = match response.operation.as_ref().filter(|_| args.dry_run) {
+        Some(planned) => Some(changes(&mut command, planned).await?),
+        None => None,
+    };
+    let fields = json::rollback(&command.name, &response, changes.as_deref());
     let fields = crate::output::verdict::with_fields(fields, response.verdict.as_ref());
     let plan = backfill::plan_or_hint(
         response.verdict.as_ref(),
         response.backfill.as_ref(),
         "roll back",
     );
-    if args.dry_run {
+    if let Some(changes) = changes {
         match format {
             OutputFormat::Text => writeln!(
                 stdout(),
                 "{}",
-                text::rollback_dry_run(&command.name, &response, &plan)
+                text::rollback_dry_run(&command.name, &response, &changes, &plan)
             )?,
             OutputFormat::Json => writeln!(stdout(), "{fields}")?,
         }
@@ -52,4 +56,25 @@ pub async fn run(config: &Config, args: RollbackArgs) -> anyhow::Result<()> {
     }
     let operation = command.follow(response.operation).await?;
     command.report(operation, fields).await
+}
+
+/// From the version that the rollback leaves to the one that it returns to.
+async fn changes(
+    command: &mut Command,
+    planned: &v1::ApplicationOperation,
+) -> anyhow::Result<Vec<v1::FieldChange>> {
+    let request = v1::GetHistoryRequest {
+        name: command.name.clone(),
+        compare_with: planned.from_version,
+    };
+    let versions = command.api.get_history(request).await?.versions;
+    let version = (versions.into_iter()).find(|it| it.number == planned.to_version);
+    let mut changes = version.unwrap_or_default().changes;
+    // The history compares the older version with the newer one.
+    if planned.to_version < planned.from_version {
+        for change in &mut changes {
+            std::mem::swap(&mut change.old_value, &mut change.new_value);
+        }
+    }
+    Ok(changes)
 }

@@ -4,6 +4,7 @@ use comfy_table::{Cell, Color, Table};
 use weir_application::health::without_stack_frames;
 use weir_application::spec::SpecExt;
 use weir_common::units::{format_bytes, format_duration};
+use weir_planning::changes::text as changes;
 use weir_proto::v1;
 use weir_proto::v1::application_health::Condition;
 use weir_proto::v1::application_operation::{Kind, Status};
@@ -279,16 +280,6 @@ pub fn history(response: &v1::GetHistoryResponse, progress: &str) -> String {
     format!("{}\n\n{}", render(versions, 3), render(operations, 4))
 }
 
-/// One line for each change.
-pub fn changes(changes: &[v1::FieldChange], indent: &str) -> String {
-    let line = |change: &v1::FieldChange| {
-        let [old, new] = [&change.old_value, &change.new_value]
-            .map(|value| value.as_deref().unwrap_or("(not set)"));
-        format!("{indent}{}: {old} -> {new}", change.field)
-    };
-    Vec::from_iter(changes.iter().map(line)).join("\n")
-}
-
 pub fn snapshots(snapshots: &[v1::ApplicationSnapshot]) -> String {
     let mut table = table(&["NAME", "CREATED", "VERSION", "TRIGGER", "SIZE"]);
     for snapshot in snapshots {
@@ -373,13 +364,16 @@ pub fn dry_run(name: &str, response: &v1::DeployApplicationResponse) -> String {
 pub fn rollback_dry_run(
     name: &str,
     response: &v1::RollbackApplicationResponse,
+    changed: &[v1::FieldChange],
     plan: &[String],
 ) -> String {
     let version = response
         .operation
         .as_ref()
         .map_or(0, |operation| operation.to_version);
-    let headline = format!("{name}: would return to version {version} (dry run)");
+    let changed = changes(changed, "  ");
+    let headline = format!("{name}: would return to version {version} (dry run)\n{changed}");
+    let headline = printable(headline.trim_end());
     outlook(headline, response.verdict.as_ref(), plan, &response.effects)
 }
 

@@ -11,7 +11,11 @@ use weir_connectors_api::ConnectorRegistry;
 use weir_proto::v1;
 use weir_sql::statement::{CATALOG, DATABASE};
 
+use crate::error::Error;
+
 const HIDDEN: &str = "******";
+/// An error travels in metadata, whose size clients limit.
+const LIST_BYTES_MAX: usize = 2048;
 
 /// Hides the secrets of a version.
 #[derive(Clone, Copy)]
@@ -109,6 +113,31 @@ pub fn between(
         new_value: new_values.remove(field),
     };
     changed.into_iter().map(change).collect()
+}
+
+/// One line for each change.
+pub fn text(changes: &[v1::FieldChange], indent: &str) -> String {
+    let line = |change: &v1::FieldChange| {
+        let [old, new] = [&change.old_value, &change.new_value]
+            .map(|value| value.as_deref().unwrap_or("(not set)"));
+        format!("{indent}{}: {old} -> {new}", change.field)
+    };
+    Vec::from_iter(changes.iter().map(line)).join("\n")
+}
+
+/// The refusal of a dry run has no response, so its message lists the changes.
+pub(crate) fn append_to(mut error: Error, changes: &[v1::FieldChange]) -> Error {
+    if let Error::Rejected(problem) | Error::Failed(problem) = &mut error
+        && !changes.is_empty()
+    {
+        let mut list = text(changes, "  ");
+        if list.len() > LIST_BYTES_MAX {
+            list.truncate(list.floor_char_boundary(LIST_BYTES_MAX));
+            list.push_str("...");
+        }
+        problem.message += &format!("\nRequested changes:\n{list}");
+    }
+    error
 }
 
 fn fields(version: &v1::ApplicationVersion, with_shared: bool) -> BTreeMap<String, String> {

@@ -6,7 +6,7 @@ mod request;
 use std::sync::Arc;
 
 use weir_application::reconcile::{
-    Deploy, RecordExt as _, check_no_backfill, check_version_annotations,
+    Deploy, RecordExt as _, VersionExt as _, check_no_backfill, check_version_annotations,
 };
 use weir_application::spec::SpecExt as _;
 use weir_proto::v1;
@@ -55,16 +55,21 @@ pub async fn deploy(
         source.inspect_python(candidate).await?;
     }
     let mut draft = Draft::new(candidate, &source, request, author)?;
-    if draft.request.defer_checks {
-        draft.carry_plan_over(&mut source).await?;
+    let mut checked = if draft.request.defer_checks {
+        draft.carry_plan_over(&mut source).await
     } else {
-        draft.check(&mut source, author).await?;
+        draft.check(&mut source, author).await
+    };
+    if checked.is_ok() && draft.starts_job() {
+        checked = draft.check_drain().await;
     }
-    if draft.starts_job() {
-        check_not_drained(candidate.context, &draft.restore).await?;
+    let is_planned = draft.version.is_planned();
+    let deployment = draft.finish(source);
+    match checked {
+        Ok(()) => Ok(deployment),
+        Err(error) if is_planned => Err(changes::append_to(error, &deployment.response.changes)),
+        Err(error) => Err(error),
     }
-    draft.restore.allow_repeated_output = false;
-    Ok(draft.finish(source))
 }
 
 /// The response to a request whose ID has begun `operation`. Effects and warnings are not stored, so it has none.
@@ -154,13 +159,28 @@ impl<'a> Draft<'a> {
         })
     }
 
-    /// Whether a job runs afterwards. A comparison runs none.
+    /// Whether a job runs afterwards.
     fn starts_job(&self) -> bool {
         let record = self.candidate.context.record;
         let keeps_running = record.is_some_and(|record| {
             record.state().job_active && record.state().desired_state() == v1::DesiredState::Running
         });
-        (!self.request.no_start || keeps_running) && self.request.diff.is_none()
+        !self.request.no_start || keeps_running
+    }
+
+    /// A comparison shows the refusal as its verdict.
+    async fn check_drain(&mut self) -> Result<()> {
+        let checked = check_not_drained(self.candidate.context, &self.restore).await;
+        match (checked, &mut self.response.diff) {
+            (Err(Error::Failed(problem)), Some(diff)) => {
+                if diff.refusal.is_empty() {
+                    diff.refusal = problem.to_string();
+                }
+                self.response.verdict = None;
+                Ok(())
+            }
+            (checked, _) => checked,
+        }
     }
 
     /// Whether the active job is to go on if its plan stays. A comparison asks for the new plan.
@@ -178,7 +198,7 @@ impl<'a> Draft<'a> {
     /// Plans the code, and compares the plan with the application's state and its target version.
     async fn check(&mut self, source: &mut Source, author: &Author) -> Result<()> {
         let (candidate, context) = (self.candidate, self.candidate.context);
-        let mut state = State::find(context, &self.restore).await?;
+        let state = State::find(context, &self.restore).await?;
         let previous = Previous::load(context, context.target_version()).await?;
         let stored = match previous
             .as_ref()
@@ -207,6 +227,20 @@ impl<'a> Draft<'a> {
             planned = kept::across_releases(candidate, source, planned, previous)?;
         }
         self.response.warnings.append(&mut planned.warnings);
+        let past = (state, previous);
+        let checked = (self.check_plan((source, &planned), past, keeps_plan, author)).await;
+        self.set_plan(planned);
+        checked
+    }
+
+    async fn check_plan(
+        &mut self,
+        (source, planned): (&Source, &Planned),
+        (mut state, previous): (Option<State>, Option<Previous<'_>>),
+        keeps_plan: bool,
+        author: &Author,
+    ) -> Result<()> {
+        let (candidate, context) = (self.candidate, self.candidate.context);
         let graph = planned.graph();
         context
             .cluster
@@ -214,11 +248,11 @@ impl<'a> Draft<'a> {
             .await
             .map_err(Error::caused_by_code)?;
         self.restore = with_settings(self.restore.clone(), graph);
-        self.change = match change::classify(candidate, &self.version, &planned) {
+        self.change = match change::classify(candidate, &self.version, planned) {
             Change::None if self.request.always_new_version => Change::Policy,
             change => change,
         };
-        self.check_surroundings(&planned, previous.as_ref(), keeps_plan)
+        self.check_surroundings(planned, previous.as_ref(), keeps_plan)
             .await?;
         let mut refusal = String::new();
         if let Some(state) = &mut state {
@@ -236,7 +270,7 @@ impl<'a> Draft<'a> {
         }
         if let Some(options) = self.request.diff {
             let compared =
-                diff::compare(candidate, (source, &planned), previous.as_ref(), options).await?;
+                diff::compare(candidate, (source, planned), previous.as_ref(), options).await?;
             self.response.diff = Some(v1::ApplicationDiff {
                 refusal,
                 ..compared
@@ -255,7 +289,6 @@ impl<'a> Draft<'a> {
             );
             self.response.warnings.push(warning);
         }
-        self.set_plan(planned);
         Ok(())
     }
 
@@ -490,9 +523,11 @@ impl<'a> Draft<'a> {
             self.change
         };
         self.response.set_change(change);
+        // The permission is not stored. With it, even an unchanged version may emit windows again.
+        let may_repeat = std::mem::take(&mut self.restore.allow_repeated_output) && !is_active;
         self.response
             .verdict
-            .take_if(|_| !matches!(change, Change::Update | Change::Create));
+            .take_if(|_| !may_repeat && !matches!(change, Change::Update | Change::Create));
         self.response.version = if is_new {
             context
                 .record

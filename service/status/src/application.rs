@@ -158,14 +158,19 @@ pub fn deployment(name: &str, response: &v1::DeployApplicationResponse, dry_run:
     })
 }
 
-/// Without the fields of the verdict.
-pub fn rollback(name: &str, response: &v1::RollbackApplicationResponse, dry_run: bool) -> Value {
-    let planned = response.operation.as_ref();
+/// Without the fields of the verdict. Only a dry run has `changes`.
+pub fn rollback(
+    name: &str,
+    response: &v1::RollbackApplicationResponse,
+    changes: Option<&[v1::FieldChange]>,
+) -> Value {
+    let (planned, dry_run) = (response.operation.as_ref(), changes.is_some());
     json!({
         "name": name,
         "operation": planned.filter(|_| !dry_run).map(operation),
         "version": planned.map(|operation| operation.to_version),
         "dry_run": dry_run,
+        "changes": changes.map(|changes| changes.iter().map(change).collect::<Value>()),
         "effects": response.effects.iter().map(effect).collect::<Value>(),
         "warnings": response.warnings,
         "backfill": response.backfill.as_ref().map(|plan| json!({ "sinks": plan.sinks })),

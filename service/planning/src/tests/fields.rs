@@ -5,7 +5,7 @@ use weir_proto::v1;
 use weir_proto::v1::deploy_application_response::Change;
 
 use super::service::Service;
-use super::{CONNECTORS, COUNT, DOUBLED, edited, request, spec};
+use super::{CONNECTORS, COUNT, DOUBLED, FILTERED, edited, refusal, request, spec};
 use crate::changes::{self, Mask};
 
 type Request = v1::DeployApplicationRequest;
@@ -81,6 +81,34 @@ async fn every_field_is_listed_with_both_values() {
         Vec::from_iter(of_code.iter().map(|change| &change.field)),
         ["code"]
     );
+}
+
+#[tokio::test]
+async fn the_refusal_of_a_dry_run_lists_the_changes() {
+    let service = Service::running(COUNT).await;
+    let refused = async |dry_run, note: &str| {
+        let request = edited(request(FILTERED), |request| {
+            request.dry_run = dry_run;
+            spec(request).parallelism = 2;
+            set_property(request, "password", "hidden");
+            set_property(request, "text", note);
+        });
+        refusal(service.check(request).await)
+    };
+    let (real, dry) = (refused(false, "a").await, refused(true, "a").await);
+    assert_eq!((real.code, &real.remedies), (dry.code, &dry.remedies));
+    let list = dry.message.strip_prefix(&real.message).unwrap();
+    assert!(list.starts_with("\nRequested changes:\n  code: "), "{list}");
+    assert_eq!(
+        Vec::from_iter(list.lines().skip(3)),
+        [
+            "  parallelism: (not set) -> 2",
+            "  properties.db.password: (not set) -> ******",
+            "  properties.db.text: (not set) -> a",
+        ]
+    );
+    let long = refused(true, &"é".repeat(1020)).await.message;
+    assert!(long.ends_with("é..."), "{long}");
 }
 
 #[tokio::test]

@@ -247,6 +247,33 @@ async fn drained_state_starts_only_with_permission_which_is_not_stored() {
 }
 
 #[tokio::test]
+async fn a_diff_of_drained_state_has_the_verdict_of_the_deployment() {
+    let mut service = Service::running(COUNT).await;
+    service.stop().await;
+    let path = service.record().state().resume.clone().unwrap().path;
+    service.manifests.get_mut(&path).unwrap().drained = true;
+    for query in [COUNT, DOUBLED] {
+        for (is_allowed, no_start) in [(false, false), (true, false), (false, true)] {
+            let compared = edited(request(query), |request| {
+                (request.dry_run, request.no_start) = (true, no_start);
+                request.diff = Some(v1::DiffOptions::default());
+                request
+                    .restore
+                    .get_or_insert_default()
+                    .allow_repeated_output = is_allowed;
+            });
+            let response = service.check(compared).await.unwrap().response;
+            let refusal = response.diff.unwrap().refusal;
+            let is_refused = !is_allowed && !no_start;
+            assert_eq!(refusal.contains("--allow-repeated-output"), is_refused);
+            if !no_start {
+                assert_eq!(response.verdict.is_some(), is_allowed, "{query}");
+            }
+        }
+    }
+}
+
+#[tokio::test]
 async fn no_start_waits_behind_a_drain() {
     let mut service = Service::running(COUNT).await;
     service.state_mut().queue.push(v1::OperationProgress {

@@ -132,6 +132,16 @@ fn dry_runs_diffs_and_the_history_list_the_same_changes() {
             .fine()
             .contains("parallelism:")
     );
+    let rollback = ["rollback", "app", "--to", "1", "--dry-run"];
+    assert_eq!(
+        service.app_json(&rollback)["changes"][0],
+        json!({"field": "parallelism", "old": "2", "new": null})
+    );
+    let said = service.app(&rollback);
+    assert!(
+        said.fine().contains("parallelism: 2 -> (not set)"),
+        "{said:?}"
+    );
 }
 
 #[test]
@@ -144,4 +154,6 @@ fn a_first_deployment_that_fails_at_once_is_an_error() {
     service
         .deploy("app", &script, "")
         .refuses(&["failed", "cannot cast 'no number'"]);
+    let operation = &service.app_json(&["history", "app"])["operations"][0];
+    assert_eq!(operation["status"], "FAILED", "{operation}");
 }
