@@ -408,13 +408,14 @@ fn replay_failure(job: Option<&v1::JobRecord>) -> Problem {
     let message = if cause.contains(PREVIOUS_VERSION_SUFFIX) && !cause.contains(ACCEPT_INEXACT) {
         format!(
             "the replay failed in the previous version's query, which it runs to find the rows to delete; \
-             if that query is at fault, deploy its correction without a backfill first, and then repeat the backfill\n  {cause}"
+             if that query is at fault, deploy its correction without a backfill first, and then repeat the backfill; \
+             if that is refused, leave out the rows on which it fails, whose keys then stay in the sink: {ACCEPT_INEXACT}\n  {cause}"
         )
     } else {
         format!("the replay failed: {cause}")
     };
     let mut problem = failure(message).marking(Action::AcceptInexact.worded(ACCEPT_INEXACT));
-    if problem.offers(Action::AcceptInexact) {
+    if cause.contains(ACCEPT_INEXACT) {
         problem.code = ErrorCode::InexactBackfill;
     }
     problem

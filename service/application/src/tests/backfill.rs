@@ -84,6 +84,8 @@ fn a_replay_that_fails_in_the_previous_version_names_the_remedy() {
             error.contains(cause) && has_remedy == blames_query,
             "{error}"
         );
+        assert_eq!(error.contains(ACCEPT_INEXACT), !suffix.is_empty());
+        assert!(world.state().version == 1 && world.jobs[0].runs());
     }
 }
 

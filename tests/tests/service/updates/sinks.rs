@@ -268,3 +268,31 @@ fn a_backfill_deletes_the_keys_of_earlier_rows_or_says_that_they_stay() {
     assert!(backfill("n, n FROM input WHERE n > 2").contains("keeps any keys"));
     totals.wait_for("totals", "2=30 3=3");
 }
+
+#[test]
+#[ignore = "long: make test-full"]
+fn a_backfill_that_fails_in_the_previous_query_changes_nothing_and_its_advice_works() {
+    let (totals, service) = (Totals::start("previous"), quick_service());
+    let deployed = |total: &str, flags: &[&str]| {
+        let tables = input(&service, "n BIGINT") + &totals.table("", "totals");
+        let insert = format!("INSERT INTO totals SELECT n, {total} FROM input GROUP BY n;");
+        deploy(&service, &(tables + &insert), flags)
+    };
+    publish(&service, "1", 0..3);
+    deployed("CAST(NULL AS BIGINT)", &[]).fine();
+    totals.wait_for("(SELECT k, 0 AS total FROM totals) keys", "0=0 1=0 2=0");
+    // The added aggregate would fail on the first record.
+    deployed("SUM(6 / n)", &[]).fine();
+
+    let corrected = "SUM(12 / (n + 1))";
+    deployed(corrected, &["--backfill"]).refuses(&[
+        "in the previous version's query",
+        "--backfill-from oldest",
+        "the running version is unchanged",
+    ]);
+    publish(&service, "2", [3]);
+    totals.wait_for("totals", "3=2");
+
+    deployed(corrected, &["--backfill-from", "oldest"]).fine();
+    totals.wait_for("totals", "0=12 1=6 2=4 3=3");
+}
