@@ -25,6 +25,7 @@ final class Drain {
   static List<String> withoutCheckpoints(Path savepoints) throws Exception {
     Configuration resumed = new Configuration();
     resumed.setString("execution.state-recovery.path", drain(new Configuration(), savepoints));
+    resumed.setString("execution.state-recovery.allow-repeated-output", "true");
     drain(resumed, savepoints);
     return CALLS;
   }
