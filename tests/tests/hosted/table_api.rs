@@ -134,11 +134,14 @@ fn a_native_pyflink_application_notices_a_changed_function() {
         let said = deploy("3", region);
         said.fine();
         assert!(
-            !said.err.contains(FALLBACK) && !said.err.contains("remainder"),
+            !said.err.contains(FALLBACK) && !said.err.contains("function 'remainder'"),
             "{said:?}"
         );
     }
-    deploy("4", "south").refuses(&["remainder"]);
+    assert_says(
+        &deploy("4", "south"),
+        "the new code of function 'remainder' applies only to new changes",
+    );
 }
 
 #[test]
