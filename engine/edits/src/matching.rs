@@ -90,16 +90,6 @@ pub(crate) struct Objection {
     pub change: Option<Change>,
 }
 
-impl Objection {
-    fn doubting(operator: String, doubt: Doubt, consequence: &str) -> Self {
-        Self {
-            operator,
-            reason: format!("{}, {consequence}", doubt.reason),
-            change: Some(Change::Values(doubt)),
-        }
-    }
-}
-
 /// What is compared.
 #[derive(Clone, Copy)]
 pub(crate) enum Scope {
@@ -138,7 +128,8 @@ struct Findings {
     changes: Vec<Change>,
     incompatible: Option<Refusal>,
     renamed: Option<v1::OperatorDescription>,
-    objections: Vec<Objection>,
+    /// The reason and the permission of each [`Objection`].
+    objections: Vec<(String, Option<Change>)>,
     limitations: Vec<String>,
     /// Limitations that leave values out, but no key in a sink that the job would not write.
     gaps: Vec<String>,
@@ -146,6 +137,18 @@ struct Findings {
     added_accumulators: BTreeMap<String, u32>,
     /// Why other rows may be late from here on.
     late_rows: BTreeSet<String>,
+}
+
+impl Findings {
+    fn object(&mut self, reason: impl Into<String>) {
+        self.objections.push((reason.into(), None));
+    }
+
+    /// A permission lifts the objection.
+    fn object_to(&mut self, doubt: Doubt, consequence: &str) {
+        let reason = format!("{}, {consequence}", doubt.reason);
+        self.objections.push((reason, Some(Change::Values(doubt))));
+    }
 }
 
 /// A comparison in progress.
@@ -321,6 +324,12 @@ impl<'a> Context<'a> {
         feed.is_updating && self.restored.contains(&feed.from)
     }
 
+    /// Whether the stage is a sink without a key that gets deletions of rows from before the snapshot.
+    fn deletes_whole_rows(&self, stage: &Stage<'_>) -> bool {
+        matches!(&stage.kind, Kind::Sink(sink) if sink.primary_key.is_empty())
+            && (stage.feeds()).any(|(_, feed)| self.retracts_earlier_rows(feed))
+    }
+
     /// Where a sink writes, in the form of `OperatorDescription.origins`.
     fn targets(&self, sink: &v1::Sink) -> Vec<String> {
         let location = self.connectors.location(&sink.connector, &sink.options);
@@ -440,18 +449,16 @@ impl<'a> Context<'a> {
         if !findings.limitations.is_empty() {
             self.may_change_keys(stage);
         }
-        let graph = self.graph;
-        let stands = |objection: &Objection| {
-            !objection
-                .change
-                .as_ref()
-                .is_some_and(|change| change.is_allowed(graph))
-        };
-        self.matching
-            .objections
-            .entry(stage.index)
-            .or_default()
-            .extend(findings.objections.into_iter().filter(stands));
+        let objections = self.matching.objections.entry(stage.index).or_default();
+        for (reason, change) in findings.objections {
+            if !change.as_ref().is_some_and(|it| it.is_allowed(self.graph)) {
+                objections.push(Objection {
+                    operator: stage.operator.name.clone(),
+                    reason,
+                    change,
+                });
+            }
+        }
         // A verdict names only the first few, and lost state matters most.
         let limitations = &mut self.matching.limitations;
         let at = if !takes_state && stage.is_materializer() {
@@ -503,7 +510,6 @@ impl<'a> Context<'a> {
             let mut known = self.manifest.descriptions.iter();
             known.any(|old| old.kind == "sink" && old.operator_name == operator.name)
         });
-        let mut objection = None;
         match &stage.kind {
             Kind::Source(_) if has_lost_state => {
                 let clause = format!("'{name}' reads from its start position again");
@@ -514,9 +520,8 @@ impl<'a> Context<'a> {
             Kind::Sink(sink) => {
                 let clause = format!("table '{}' receives only new changes", sink.table);
                 findings.gaps.push(clause);
-                let deletes = feeds.iter().any(|feed| self.retracts_earlier_rows(feed));
-                if deletes && sink.primary_key.is_empty() && !keeps_no_rows(sink) {
-                    objection = Some(sink::UNWRITTEN.to_owned());
+                if self.deletes_whole_rows(stage) && !keeps_no_rows(sink) {
+                    findings.object(sink::UNWRITTEN);
                 }
             }
             _ => {
@@ -536,18 +541,11 @@ impl<'a> Context<'a> {
                 }
                 // A materializer ignores the retractions of older rows, which a new sink does not have.
                 let is_harmless = stage.is_materializer() && !reaches_old_sink;
-                objection = (is_updating && !has_lost_state && !is_harmless).then(|| {
-                    format!("{cause}, so it would start empty and get updates and deletions of rows that the job has read before")
-                });
+                if is_updating && !has_lost_state && !is_harmless {
+                    findings.object(format!("{cause}, so it would start empty and get updates and deletions of rows that the job has read before"));
+                }
             }
         }
-        findings
-            .objections
-            .extend(objection.map(|reason| Objection {
-                operator: name.clone(),
-                reason,
-                change: None,
-            }));
         findings
     }
 }

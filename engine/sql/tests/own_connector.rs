@@ -179,8 +179,8 @@ fn books_may_be_added_and_removed_but_not_all_replaced() {
     );
     let refusal = edit("a;b", "c").unwrap_err();
     assert!(refusal.message.contains("now reads book 'c'"), "{refusal}");
-    let moved = edit("'out'", "'other'").unwrap().summary;
-    assert!(moved.contains("is at another location"), "{moved}");
+    let moved = edit("'out'", "'other'").unwrap_err();
+    assert!(moved.message.contains("its location is new"), "{moved}");
 }
 
 #[test]

@@ -93,14 +93,19 @@ impl Stopped {
         weir_says(&arguments)
     }
 
-    /// Runs the edited job from the savepoint, after checking that `weir job plan` predicts the outcome.
+    /// Like [`Self::resume_in_place`], but writes to an empty directory.
     fn resume(&self, edits: &[(&str, &str)], setting: Option<&str>) -> Said {
         std::fs::remove_dir_all(self.path("resumed")).ok();
         let edits = [edits, &[("/output'", "/resumed'")]].concat();
-        let predicted = self.diff(&edits, setting);
+        self.resume_in_place(&edits, setting)
+    }
+
+    /// Runs the edited job from the savepoint, after checking that `weir job plan` predicts the outcome.
+    fn resume_in_place(&self, edits: &[(&str, &str)], setting: Option<&str>) -> Said {
+        let predicted = self.diff(edits, setting);
         let mut command = self.cluster.command("run");
         command.args([
-            &self.edited(&edits),
+            &self.edited(edits),
             "--wait",
             "--from-savepoint",
             &self.savepoint,
@@ -113,7 +118,11 @@ impl Stopped {
     /// The IDs that the resumed job writes.
     fn resumed_ids(&self, edits: &[(&str, &str)], setting: Option<&str>) -> Vec<u64> {
         self.resume(edits, setting).fine();
-        let lines = read_lines(&self.path("resumed")).unwrap();
+        self.ids("resumed")
+    }
+
+    fn ids(&self, directory: &str) -> Vec<u64> {
+        let lines = read_lines(&self.path(directory)).unwrap();
         let rows = weir_tests::rows::fold_debezium(&lines).unwrap();
         let mut ids: Vec<u64> = rows.iter().map(|row| row["id"].as_u64().unwrap()).collect();
         ids.sort_unstable();
@@ -197,25 +206,25 @@ fn an_edited_aggregate_argument_is_kept_or_dropped_on_request() {
         .refuses(&["'SUM(id)' is now 'SUM(id + 1)'", EXPRESSIONS, DROP]);
     assert_eq!(job.resumed_ids(&edit, Some(DROP)), [11, 12]);
 
-    // The output also retracts the old sums, so it cannot be folded on its own.
-    job.resume(&edit, Some(EXPRESSIONS)).fine();
-    let added = || {
-        let lines = read_lines(&job.path("resumed")).unwrap();
-        let value = |line: &String| {
-            let change: serde_json::Value = serde_json::from_str(line).unwrap();
-            change["after"]["id"].as_u64()
-        };
-        let mut values: Vec<u64> = lines.iter().filter_map(value).collect();
-        values.sort_unstable();
-        values
-    };
-    assert_eq!(added(), [4 + 12, 6 + 11]);
+    // The job retracts the old sums, which only the old output has.
+    job.resume(&edit, Some(EXPRESSIONS))
+        .refuses(&["its location is new"]);
+    job.resume_in_place(&edit, Some(EXPRESSIONS)).fine();
+    assert_eq!(job.ids("output"), [4 + 12, 6 + 11]);
 
     let other_function = [("SUM(id)", "MAX(id)")];
     job.resume(&other_function, Some(EXPRESSIONS))
         .refuses(&["'MAX(id)' is new", DROP]);
+    // The output also retracts the old groups, so it cannot be folded on its own.
     job.resume(&other_function, Some(DROP)).fine();
-    assert_eq!(added(), [10, 11]);
+    let lines = read_lines(&job.path("resumed")).unwrap();
+    let value = |line: &String| {
+        let change: serde_json::Value = serde_json::from_str(line).unwrap();
+        change["after"]["id"].as_u64()
+    };
+    let mut added: Vec<u64> = lines.iter().filter_map(value).collect();
+    added.sort_unstable();
+    assert_eq!(added, [10, 11]);
 }
 
 /// The job that wrote the snapshot may still be running.

@@ -7,13 +7,13 @@ use weir_tests::resume::{BOTH, Place, case, manifest_folder, parsed_text};
 use weir_tests::said::{Said, weir_says};
 use weir_tests::savepoints::{Case, Run};
 
-use super::state_evolution::planned_savepoint;
+use super::state_evolution::{KEYED, planned_savepoint};
 
 /// Compares the savepoint of a case with its script after edits.
 fn compare(case: &Case, edits: &[(&str, &str)]) -> Said {
     let place = Place::new(BOTH);
     let mut script = case.script(&place.input(), &place.output(), Run::default());
-    for (from, to) in edits {
+    for (from, to) in edits.iter().chain(case.updates.then_some(&KEYED)) {
         assert!(script.contains(from), "{from}");
         script = script.replace(from, to);
     }

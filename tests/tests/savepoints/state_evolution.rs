@@ -16,6 +16,12 @@ use weir_tests::savepoints::{AFTER, BEFORE, Case, IN_FLIGHT, Run, many_orders};
 /// Texts of a script and what stands there instead.
 type Edits<'a> = &'a [(&'a str, &'a str)];
 
+/// Without a key, a changelog at a new location would be refused for the deletions of rows that it lacks.
+pub(super) const KEYED: (&str, &str) = (
+    "answer (shop STRING",
+    "answer (shop STRING PRIMARY KEY NOT ENFORCED",
+);
+
 /// Goes on from the newest savepoint of a case with an edited script and what is in [`AFTER`]; gives all rows that were written.
 fn edited(case: &Case, edits: Edits<'_>) -> Vec<Value> {
     let place = Place::new(BOTH);
@@ -79,6 +85,7 @@ fn columns_may_be_dropped() {
     let rows = edited(
         case,
         &[
+            KEYED,
             ("total INT, largest STRING, items BIGINT", "total BIGINT"),
             (
                 "COUNT(*), SUM(price), MAX(item), COUNT(DISTINCT item)",
@@ -253,7 +260,8 @@ fn rows_in_flight_have_the_columns_that_they_have() {
 
     let path = checkpoint.join("_metadata");
     let manifest = with_graph(&path, &IN_FLIGHT, &place, &Place::new(&[]));
-    let graphs = weir_sql::plan_script(&dropped, SessionDefaults::new(CONNECTORS)).unwrap();
+    let keyed = edit(&dropped, &[KEYED]);
+    let graphs = weir_sql::plan_script(&keyed, SessionDefaults::new(CONNECTORS)).unwrap();
     let judged = weir_edits::judge(&graphs[0], manifest, false, CONNECTORS);
     let refusal = judged.unwrap_err().message;
     let parts = [

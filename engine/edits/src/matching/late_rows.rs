@@ -1,7 +1,7 @@
 //! Follows edits that change which rows are late to the operators that have already passed these rows' times.
 
 use arrow::temporal_conversions::timestamp_ms_to_datetime;
-use weir_dataflow::state::{EVENT_TIME_LIST, event_time};
+use weir_dataflow::state::{EVENT_TIME_LIST, LATENESS_LIST, event_time};
 use weir_proto::v1::operator::Kind;
 
 use super::previous::Old;
@@ -40,9 +40,18 @@ pub(super) fn follow(
     };
     let lists = (context.manifest.operators.iter())
         .filter(|part| part.operator_uid == old.uid())
-        .flat_map(|part| &part.states)
-        .filter(|list| list.name == EVENT_TIME_LIST);
-    let time = event_time(lists.flat_map(|list| &list.items)).and_then(timestamp_ms_to_datetime);
+        .flat_map(|part| &part.states);
+    let [was, is] = [&old.stage.kind, &stage.kind].map(|kind| match kind {
+        Kind::WindowAggregate(spec) => spec.firing.map(|firing| firing.allowed_lateness_ms),
+        _ => None,
+    });
+    // State that is derived from a running job's plan has no lists at all.
+    let names = Vec::from_iter(lists.clone().map(|list| list.name.as_str()));
+    if was < is && !names.is_empty() && !names.contains(&LATENESS_LIST) {
+        findings.object("its allowed lateness is higher, and the state of Weir 0.2.0 does not say which windows were removed, unless the unchanged job runs first");
+    }
+    let times = lists.filter(|list| list.name == EVENT_TIME_LIST);
+    let time = event_time(times.flat_map(|list| &list.items)).and_then(timestamp_ms_to_datetime);
     let time = time.map_or_else(
         || "its watermark at the switch".to_owned(),
         |time| format!("event time {time}"),

@@ -11,7 +11,7 @@ use super::doubts::{self, OVERFLOW_REMAINS};
 use super::feeds::FeedPairs;
 use super::previous::Old;
 use super::replacement::changed_sink_key;
-use super::{Context, Findings, Objection, differences};
+use super::{Context, Findings, differences};
 use crate::change::Change;
 use crate::definition::{Cause, Definition, Doubt, Past, implies};
 use crate::flow::Flow;
@@ -71,6 +71,9 @@ pub(super) fn compare<'a>(
         if (input.feeds.iter()).any(|feed| context.continuing.contains(&feed.from)) {
             check.limit("is at another location, which receives only new changes");
         }
+        if context.deletes_whole_rows(stage) {
+            check.object(format!("its location is new, but {UNWRITTEN}"), None);
+        }
         return Ok(check.findings);
     }
     if materializer.is_some_and(|old| keeps_first_rows(&old.stage)) {
@@ -107,12 +110,7 @@ impl Check<'_> {
     }
 
     fn object(&mut self, reason: String, change: Option<Change>) {
-        let operator = format!("Sink: {}", self.sink.table);
-        self.findings.objections.push(Objection {
-            operator,
-            reason,
-            change,
-        });
+        self.findings.objections.push((reason, change));
     }
 
     /// `decides_rows`: it concerns a filter or what finds a row, so a deletion may miss that.
@@ -125,13 +123,8 @@ impl Check<'_> {
         if decides_rows && doubt.cause == Cause::Overflow {
             self.findings.limitations.push(OVERFLOW_REMAINS.to_owned());
         } else if decides_rows {
-            let operator = format!("Sink: {}", self.sink.table);
             let consequence = "so rows that it has written may stay, even after their deletion";
-            self.findings.objections.push(Objection::doubting(
-                operator,
-                doubt.clone(),
-                consequence,
-            ));
+            self.findings.object_to(doubt.clone(), consequence);
         }
     }
 
@@ -142,6 +135,11 @@ impl Check<'_> {
                 self.limit(&format!(
                     "may be at another location, which receives only new changes, because {reason}"
                 ));
+                if context.deletes_whole_rows(stage) {
+                    let doubt = Doubt::new(Cause::Location, difference.reason);
+                    let consequence = format!("and at another location {UNWRITTEN}");
+                    self.findings.object_to(doubt, &consequence);
+                }
             } else {
                 self.doubt(&difference.doubt(), self.is_updating);
             }

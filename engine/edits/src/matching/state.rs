@@ -19,7 +19,7 @@ use super::late_rows::waits_for_time;
 use super::pairing::StatePair;
 use super::previous::Old;
 use super::rename::{rename_packed, renamed};
-use super::{Context, Findings, Objection, arguments, differences};
+use super::{Context, Findings, arguments, differences};
 use crate::change::{Change, WAY_TO_DROP};
 use crate::definition::{Cause, Doubt, Past, Retyping};
 use crate::meaning::aggregate;
@@ -131,9 +131,7 @@ impl Check<'_, '_> {
             } else {
                 "so the state may hold the values of another column"
             };
-            self.findings
-                .objections
-                .push(Objection::doubting(name, doubt, consequence));
+            self.findings.object_to(doubt, consequence);
         }
     }
 
@@ -418,13 +416,9 @@ impl Check<'_, '_> {
         ) {
             let added = spelled_out(added, self.stage);
             let dropped = spelled_out(dropped, &self.old.stage);
-            self.findings.objections.push(Objection {
-                operator: name.clone(),
-                reason: format!(
-                    "'{added}' is new, and would replace the state of '{dropped}'; {WAY_TO_DROP}"
-                ),
-                change: None,
-            });
+            self.findings.object(format!(
+                "'{added}' is new, and would replace the state of '{dropped}'; {WAY_TO_DROP}"
+            ));
         }
         let output = decode_schema(&self.stage.operator.output_schema)?;
         let first_result = match &self.stage.kind {

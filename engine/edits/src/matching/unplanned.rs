@@ -8,7 +8,7 @@ use weir_layout::tables::PACKED_ROW;
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
 
-use super::{Context, Findings, Objection, Successor};
+use super::{Context, Findings, Successor};
 use crate::stage::Stage;
 use crate::template::table_names;
 use crate::wording::spelled_out;
@@ -36,11 +36,7 @@ pub(super) fn compare<'a>(
     if old.operator_uid != uid {
         match obsolete_materializer(context, stage) {
             Some(obsolete) => _ = context.matching.obsolete.insert(obsolete),
-            None => findings.objections.push(Objection {
-                operator: new.operator_name.clone(),
-                reason: "its query is not the one that wrote the snapshot".to_owned(),
-                change: None,
-            }),
+            None => findings.object("its query is not the one that wrote the snapshot"),
         }
     }
     let shown = |text: &str| spelled_out(text, stage);

@@ -1,7 +1,9 @@
 //! The verdicts of changed settings, table options and sink columns.
 
 use weir_connectors::CONNECTORS;
+use weir_dataflow::state::{EVENT_TIME_LIST, LATENESS_LIST};
 use weir_edits::judge;
+use weir_proto::v1::OperatorState;
 
 use super::restore::manifest;
 use super::verdicts::{BY_BUYER, TABLES, TOTALS, check, plan, verdict};
@@ -75,8 +77,8 @@ fn a_changed_watermark_names_the_time_from_which_results_are_exact() {
     let script = format!("{TABLES}{WINDOWS};");
     let mut snapshot = manifest(&plan(&script));
     for part in &mut snapshot.operators {
-        part.states.push(weir_proto::v1::OperatorState {
-            name: weir_dataflow::state::EVENT_TIME_LIST.to_owned(),
+        part.states.push(OperatorState {
+            name: EVENT_TIME_LIST.to_owned(),
             items: vec![1_767_255_900_000_i64.to_be_bytes().to_vec().into()],
             ..Default::default()
         });
@@ -90,6 +92,70 @@ fn a_changed_watermark_names_the_time_from_which_results_are_exact() {
     assert!(
         summary.contains("exact only after event time 2026-01-01 08:25:00"),
         "{summary}"
+    );
+}
+
+#[test]
+fn a_higher_lateness_needs_state_that_knows_the_removed_windows() {
+    let windows = |lateness: &str| {
+        plan(&format!(
+            "{TABLES}SET 'table.exec.emit.late-fire.enabled' = 'true'; SET 'table.exec.emit.late-fire.delay' = '0 s';
+             SET 'table.exec.emit.allow-lateness' = '{lateness}';
+             INSERT INTO keyed SELECT shop, SUM(amount) FROM sales GROUP BY shop, TUMBLE(ts, INTERVAL '10' MINUTE);"
+        ))
+    };
+    let refusal = |lists: &[&str], lateness: &str| {
+        let (old, mut new) = (windows("2 s"), windows(lateness));
+        let mut snapshot = manifest(&old);
+        // An application supplies the plan that the snapshots of earlier releases lack.
+        new.restored_graph = std::mem::take(&mut snapshot.graph);
+        for part in &mut snapshot.operators {
+            part.states.extend(lists.iter().map(|name| OperatorState {
+                name: (*name).to_owned(),
+                ..Default::default()
+            }));
+        }
+        judge(&new, snapshot, false, CONNECTORS).err()
+    };
+    let raised = refusal(&[EVENT_TIME_LIST], "3 s").unwrap();
+    assert!(raised.message.contains("lateness is higher"), "{raised}");
+    let accepted: [(&[&str], &str); 4] = [
+        (&[EVENT_TIME_LIST], "2 s"),
+        (&[EVENT_TIME_LIST], "1 s"),
+        (&[EVENT_TIME_LIST, LATENESS_LIST], "3 s"),
+        (&[], "3 s"),
+    ];
+    for (lists, lateness) in accepted {
+        let refusal = refusal(lists, lateness);
+        assert!(refusal.is_none(), "{lists:?} {lateness}: {refusal:?}");
+    }
+}
+
+#[test]
+fn a_changelog_without_a_key_stays_where_its_rows_are() {
+    let changes = "CREATE TABLE changes (shop INT, total INT) WITH ('connector' = 'kafka', 'topic' = 'changes',
+        'properties.bootstrap.servers' = 'log:1', 'format' = 'debezium-json');";
+    let totals = &format!("{changes} {}", TOTALS.replace("keyed", "changes"));
+    let copies = &format!("{changes} INSERT INTO changes SELECT shop, amount FROM sales");
+    let allowed =
+        &format!("SET 'execution.state-recovery.allow-changed-sources' = 'true'; {totals}");
+    let (topic, address) = (("'changes'", "'other'"), ("'log:1'", "'other:1'"));
+    check(
+        "refused",
+        &[
+            (totals, topic, "rows that were never written"),
+            (allowed, topic, "rows that were never written"),
+            (totals, address, "allow-changed-sources"),
+        ],
+    );
+    check(
+        "from now on",
+        &[
+            (allowed, address, "may be at another location"),
+            (copies, address, "may be at another location"),
+            (copies, topic, "is at another location"),
+            (TOTALS, ("'keyed'", "'other'"), "is at another location"),
+        ],
     );
 }
 
