@@ -13,7 +13,8 @@ use super::expressions::AGGREGATES;
 use super::scope::Scope;
 use super::script::Script;
 use super::syntax::{
-    each_own_expr, each_query, each_select, item_expr, list, parse_query, parse_select, print, raw,
+    each_own_expr, each_query, each_select, item_expr, item_name, list, parse_query, parse_select,
+    print, raw,
 };
 
 /// Changes a random SELECT of the query or its views.
@@ -109,13 +110,20 @@ pub fn remove_item(select: &mut Select, _: &Scope, random: &mut SmallRng) -> Opt
     (items.len() > 1).then(|| drop(items.remove(random.random_range(0..items.len()))))
 }
 
-/// With their names, or without.
-pub fn exchange_items(select: &mut Select, _: &Scope, random: &mut SmallRng) -> Option<()> {
+/// With their names, or without. It prefers two of one type.
+pub fn exchange_items(select: &mut Select, scope: &Scope, random: &mut SmallRng) -> Option<()> {
     let mut items = Vec::from_iter(&mut select.projection);
     items.shuffle(random);
-    let [first, second, ..] = items.as_mut_slice() else {
-        return None;
+    let (first, others) = items.split_first_mut()?;
+    let type_of = |item: &SelectItem| scope.type_of(&item_name(item)?.value);
+    let weight = |other: &&mut SelectItem| {
+        if type_of(other) == type_of(first) {
+            8
+        } else {
+            1
+        }
     };
+    let second = others.choose_weighted_mut(random, weight).ok()?;
     if random.random() {
         std::mem::swap(*first, *second);
     } else {
@@ -217,18 +225,22 @@ pub fn change_query_clause(script: &mut Script, random: &mut SmallRng) -> Option
     is_changed.then_some(())
 }
 
-/// Makes the query the input of an aggregation or a Top-N.
-pub fn nest(script: &mut Script, random: &mut SmallRng) -> Option<()> {
+/// The query as the FROM clause of another one, and its columns there.
+pub fn as_input(script: &Script, random: &mut SmallRng) -> Option<(String, Scope)> {
     let names = list(script.sink.names().map(|name| quoted_name(name)));
     let input = format!(
         "({}) AS {} ({names})",
         print(&script.query),
         new_name(random)
     );
-    let scope = Scope::new(
-        &mut parse_select(&format!("SELECT 1 FROM {input}"))?,
-        script,
-    );
+    let mut select = parse_select(&format!("SELECT 1 FROM {input}"))?;
+    Some((input, Scope::new(&mut select, script)))
+}
+
+/// Makes the query the input of an aggregation or a Top-N.
+pub fn nest(script: &mut Script, random: &mut SmallRng) -> Option<()> {
+    let (input, scope) = as_input(script, random)?;
+    let names = list(script.sink.names().map(|name| quoted_name(name)));
     let [first, second, third] = [(); 3].map(|()| new_name(random));
     let key = &scope.columns.choose(random)?.text;
     script.query = parse_query(&if random.random_bool(0.7) {

@@ -12,7 +12,7 @@ use super::joins::unnest;
 use super::scope::Scope;
 use super::script::{Script, TWIN, fields, option};
 use super::syntax::{alias, each_select, factors, mentions, print, renamed};
-use super::types::{self, each_field, random_type};
+use super::types::{self, Family, each_field, random_type};
 
 const SETTINGS: [(&str, &str); 7] = [
     ("table.exec.integer-overflow", "WRAP"),
@@ -74,8 +74,11 @@ pub fn remove_source_key(script: &mut Script, random: &mut SmallRng) -> Option<(
     Some(())
 }
 
-/// Of a column that the script names: in one table, or in all that have it.
-pub fn change_source_type(script: &mut Script, random: &mut SmallRng) -> Option<()> {
+/// The physical columns of all tables in a random order, but usually first one that the script names.
+fn source_columns<'a>(
+    script: &'a mut Script,
+    random: &mut SmallRng,
+) -> Vec<(&'a String, &'a mut LogicalField)> {
     let queries = script.queries();
     let columns = script
         .tables
@@ -89,15 +92,34 @@ pub fn change_source_type(script: &mut Script, random: &mut SmallRng) -> Option<
     let named = columns
         .iter()
         .position(|(name, _)| mentions(&queries, name));
-    let (name, field) = columns.swap_remove(named.filter(|_| random.random_bool(0.9)).unwrap_or(0));
+    if let Some(named) = named.filter(|_| random.random_bool(0.9)) {
+        columns.swap(0, named);
+    }
+    columns
+}
+
+/// Of a column in one table, or in all that have it.
+pub fn change_source_type(script: &mut Script, random: &mut SmallRng) -> Option<()> {
+    let mut columns = source_columns(script, random).into_iter();
+    let (name, field) = columns.next()?;
     let old = field.clone();
     types::change(field, random);
     if random.random() {
-        for (_, same) in columns
-            .into_iter()
-            .filter(|other| other.0 == name && *other.1 == old)
-        {
+        for (_, same) in columns.filter(|other| other.0 == name && *other.1 == old) {
             same.clone_from(field);
+        }
+    }
+    Some(())
+}
+
+/// In all columns that have it.
+pub fn replace_source_type(script: &mut Script, random: &mut SmallRng) -> Option<()> {
+    let columns = source_columns(script, random);
+    let old = columns.first()?.1.logical_type.clone();
+    let new = Family::of(&old).random_type(random);
+    for (_, field) in columns {
+        if field.logical_type == old {
+            field.logical_type = new.clone();
         }
     }
     Some(())
@@ -190,6 +212,11 @@ pub fn reorder_source_columns(script: &mut Script, random: &mut SmallRng) -> Opt
 
 pub fn reorder_sink_columns(script: &mut Script, _: &mut SmallRng) -> Option<()> {
     script.sink.first += 1;
+    Some(())
+}
+
+pub fn move_sink(script: &mut Script, random: &mut SmallRng) -> Option<()> {
+    script.sink.location = new_name(random);
     Some(())
 }
 

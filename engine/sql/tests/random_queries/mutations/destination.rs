@@ -15,6 +15,7 @@ pub type Counts = BTreeMap<Written, i64>;
 
 #[derive(Debug, Default)]
 pub struct Destination {
+    location: String,
     by_key: BTreeMap<Written, Written>,
     without_key: Counts,
     /// The first deletion without a key that matches no written row.
@@ -50,6 +51,11 @@ pub fn difference(first: &Counts, second: &Counts) -> Counts {
 impl Destination {
     pub fn write(&mut self, version: &Version, changes: Vec<(RowKind, Row)>) {
         let (names, key) = (version.written_columns(), &version.script.sink.key);
+        if self.location != version.script.sink.location {
+            self.location.clone_from(&version.script.sink.location);
+            self.by_key.clear();
+            self.without_key.clear();
+        }
         for (kind, row) in changes {
             let cells = names.iter().cloned().zip(row);
             let row = Written::from_iter(cells.filter(|(_, value)| *value != Value::Null));

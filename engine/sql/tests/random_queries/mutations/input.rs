@@ -21,7 +21,7 @@ use super::super::value::{Row, rows};
 use super::corpus::Samples;
 use super::script::{CHANGES, EVENTS, Script, TWIN, fields, sibling};
 use super::syntax::list;
-use super::types::Family;
+use super::types::{Family, limits};
 
 /// The number of each table's records in the parts of the input. An edit happens between two parts.
 const PARTS: [usize; 3] = [7, 3, 3];
@@ -204,6 +204,8 @@ struct Generator<'a> {
     /// In one order for all columns, so that they meet in joins.
     edges: BTreeMap<Family, Vec<&'static str>>,
     share_of_edges: f64,
+    /// Whether the edges begin with the limits of each column's type, which many queries fail on.
+    has_limits: bool,
     /// Of the table whose rows are being made.
     options: Options,
     pools: BTreeMap<String, Pool>,
@@ -261,9 +263,11 @@ impl Generator<'_> {
                     edges: Vec::new(),
                 }
             } else {
+                let limits = limits(&field.logical_type).filter(|_| self.has_limits);
+                let limits = limits.iter().flatten().map(String::as_str);
                 Pool {
                     ordinary: self.decodable(field, ordinary, 3),
-                    edges: self.decodable(field, edges, 3),
+                    edges: self.decodable(field, limits.chain(edges), 3),
                 }
             };
             self.pools.insert(label.clone(), pool);
@@ -421,6 +425,7 @@ pub fn random_records(
         samples,
         edges: edges.into(),
         share_of_edges,
+        has_limits: random.random_bool(0.6),
         options: Options::new(),
         pools: BTreeMap::new(),
         random,

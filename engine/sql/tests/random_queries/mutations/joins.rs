@@ -6,12 +6,12 @@ use rand::seq::{IndexedMutRandom, IndexedRandom};
 use sqlparser::ast::{Expr, Ident, Join, JoinConstraint, JoinOperator, Select, TableFactor};
 use weir_dataflow::types::LogicalType;
 
-use super::clauses::{new_name, select_value};
+use super::clauses::{add_item, as_input, new_name, select_value};
 use super::scope::{Scope, columns_of};
 use super::script::{Script, fields};
 use super::syntax::{
-    alias, column_name, each_expr, each_own_expr, factors, list, parse_factor, parse_select, print,
-    qualifier, raw,
+    alias, column_name, each_expr, each_own_expr, factors, list, parse_factor, parse_query,
+    parse_select, print, qualifier, raw,
 };
 use super::types::Family;
 
@@ -68,7 +68,7 @@ pub fn change_join(select: &mut Select, scope: &Scope, random: &mut SmallRng) ->
     Some(())
 }
 
-/// Joins the last input once more under another alias, and selects one column from both.
+/// Joins the last input once more under another alias, and selects one column from both. A condition usually makes the two differ.
 pub fn repeat_join(select: &mut Select, script: &mut Script, random: &mut SmallRng) -> Option<()> {
     let new = new_name(random);
     let is_listed = select.from.len() > 1;
@@ -94,13 +94,23 @@ pub fn repeat_join(select: &mut Select, script: &mut Script, random: &mut SmallR
         .choose(random)?
         .clone();
     last.joins.push(join);
+    let (scope, repeated) = (Scope::new(select, script), format!("{new}.{column}"));
+    if random.random_bool(0.8) {
+        let tested = scope.columns.iter().find(|own| own.text == repeated)?;
+        let test = scope.condition_on(tested, random)?;
+        let filter = match condition(select.from.last_mut()?.joins.last_mut()?) {
+            Some(on) => on,
+            None => select.selection.get_or_insert_with(|| raw("TRUE")),
+        };
+        *filter = raw(format!("({}) AND {test}", print(filter)));
+    }
     select_value(select, &format!("{old}.{column}"), random)?;
-    select_value(select, &format!("{new}.{column}"), random)
+    select_value(select, &repeated, random)
 }
 
-/// A regular join or a lookup, with a table of the script or a new one.
-pub fn add_join(select: &mut Select, script: &mut Script, random: &mut SmallRng) -> Option<()> {
-    let (scope, new) = (Scope::new(select, script), new_name(random));
+/// Makes the query the input of a regular join or a lookup, with a table of the script or a new one.
+pub fn add_join(script: &mut Script, random: &mut SmallRng) -> Option<()> {
+    let ((input, scope), new) = (as_input(script, random)?, new_name(random));
     let table = random.random_range(0..script.tables.len());
     let columns = Vec::from_iter(
         fields(&script.tables[table]).map(|(name, field)| (name.clone(), field.clone())),
@@ -119,14 +129,16 @@ pub fn add_join(select: &mut Select, script: &mut Script, random: &mut SmallRng)
     } else {
         (&["", "LEFT", "RIGHT", "FULL"], "")
     };
-    append_join(
-        select,
-        &format!(
-            "{} JOIN {name}{time} AS {new} ON {own} = {new}.{key}",
-            kinds.choose(random)?
-        ),
-    )?;
-    select_value(select, &format!("{new}.{value}"), random)
+    let mut select = parse_select(&format!(
+        "SELECT {own}, {new}.{value} FROM {input} {} JOIN {name}{time} AS {new} ON {own} = {new}.{key}",
+        kinds.choose(random)?
+    ))?;
+    let scope = Scope::new(&mut select, script);
+    for _ in 0..2 {
+        add_item(&mut select, &scope, random)?;
+    }
+    script.query = parse_query(&print(&select))?;
+    Some(())
 }
 
 /// Unnests an array and selects from its elements.

@@ -365,6 +365,16 @@ fn a_new_changelog_without_a_key_gets_no_deletions_of_earlier_rows() {
 }
 
 #[test]
+fn a_moved_changelog_without_a_key_gets_no_deletions_of_earlier_rows() {
+    let sums = script("SELECT shop AS k, SUM(v) AS a FROM orders GROUP BY shop");
+    for (key, expected) in [(NO_KEY, REFUSED), (KEYED, FROM_NOW_ON)] {
+        let old = version(key, &sums);
+        let moved = with_sink(&old, |sink| sink.location.push('2'));
+        check_versions(expected, &old, moved);
+    }
+}
+
+#[test]
 fn the_key_of_a_sink_keeps_its_values() {
     let pairs = script("SELECT shop AS a, qty AS b, COUNT(*) AS n FROM orders GROUP BY shop, qty");
     check(

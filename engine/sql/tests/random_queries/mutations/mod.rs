@@ -2,7 +2,7 @@
 //!
 //! A case takes a query of `tests/sql` or of the differential tester, varies it, and edits it in many ways. The first version
 //! reads a part of the input and the next one the rest, from the state that the edit analysis hands over. `trial` compares the
-//! sink with that of the last version over all input. Some edits are followed by a second one, and some are made by a backfill.
+//! sink with that of the last version over all input. Each edit is also made in reverse. Some are followed by a second one, and some are made by a backfill.
 //!
 //! A case has about [`EDITS`] edits. `WEIR_RANDOM_FAILURES=1000` collects failures instead of ending at the third.
 
@@ -75,7 +75,7 @@ fn first_version(seed: u64, random: &mut SmallRng) -> Option<(Version, Vec<Recor
             && version.script.sink.columns.len() <= COLUMNS_MAX
     };
     let mut version = script.plan(SinkColumns::OfQuery).filter(is_small)?;
-    for _ in 0..random.random_range(0..5) {
+    for _ in 0..random.random_range(0..7) {
         if let Some(grown) = (0..ATTEMPTS).find_map(|_| mutant(&version, Purpose::Growth, random)) {
             version = Some(grown.version).filter(is_small).unwrap_or(version);
         }
@@ -248,16 +248,8 @@ fn check_case(seed: u64, tally: &Tally) -> Result<(), Failure> {
         else {
             continue;
         };
-        if edit.effect == Effect::KeepsResults || case.random.random_bool(0.65) {
-            case.edit(&History::of(&first), edit);
-        } else {
-            let undone = Mutant {
-                version: first.clone(),
-                mutations: format!("undo: {}", edit.mutations),
-                effect: edit.effect,
-            };
-            case.edit(&History::of(&edit.version), undone);
-        }
+        case.edit(&History::of(&edit.version), edit.undone(&first));
+        case.edit(&History::of(&first), edit);
     }
     if case.failures.is_empty() {
         Ok(())

@@ -84,12 +84,19 @@ impl Schedule {
 #[derive(Debug, Default, PartialEq)]
 pub struct Outcome {
     pub contents: Counts,
-    /// What was written from the part [`Run::cut`] on.
-    pub recent: Counts,
+    /// The contents before the part [`Run::cut`].
+    pub at_cut: Counts,
     /// The contents after [`DELETIONS`].
     pub remains: Counts,
     pub unmatched: Option<Written>,
     pub has_forbidden_null: bool,
+}
+
+impl Outcome {
+    /// What was written from the part [`Run::cut`] on.
+    pub fn recent(&self) -> Counts {
+        difference(&self.contents, &self.at_cut)
+    }
 }
 
 #[derive(Debug)]
@@ -112,7 +119,7 @@ pub struct Run<'a> {
 impl Run<'_> {
     pub fn execute(&self, legs: &[Leg<'_>]) -> std::result::Result<Outcome, Stop> {
         let (mut destination, mut outcome) = (Destination::default(), Outcome::default());
-        let (mut snapshot, mut at_cut) = (Snapshot::new(), Counts::new());
+        let mut snapshot = Snapshot::new();
         for (number, leg) in legs.iter().enumerate() {
             let stop = |is_at_start| {
                 move |error| Stop {
@@ -152,7 +159,7 @@ impl Run<'_> {
             };
             for part in leg.parts.clone() {
                 if part == self.cut {
-                    at_cut = flush(&mut job);
+                    outcome.at_cut = flush(&mut job);
                 }
                 snapshot = self
                     .read(&mut job, part, &first_part)
@@ -172,7 +179,6 @@ impl Run<'_> {
                 } = flush(&mut job);
             }
         }
-        outcome.recent = difference(&outcome.contents, &at_cut);
         outcome.unmatched = destination.unmatched;
         outcome.has_forbidden_null = destination.has_forbidden_null;
         Ok(outcome)

@@ -7,11 +7,11 @@ use std::collections::BTreeMap;
 use rand::RngExt;
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
-use sqlparser::ast::{Expr, Query, Select, SelectItem, SetExpr, TableFactor, Value};
+use sqlparser::ast::{Expr, Query, Select, SetExpr, TableFactor, Value};
 use weir_dataflow::types::LogicalType;
 
 use super::script::{Script, fields};
-use super::syntax::{alias, column_name, each_own_expr, factors, mentions, qualifier};
+use super::syntax::{alias, column_name, each_own_expr, factors, item_name, mentions, qualifier};
 use super::types::{Family, each_field};
 
 #[derive(Debug, Clone, PartialEq)]
@@ -36,11 +36,8 @@ fn outputs(query: &Query) -> (Vec<String>, bool) {
     let SetExpr::Select(select) = body else {
         return (Vec::new(), true);
     };
-    let names = Vec::from_iter(select.projection.iter().filter_map(|item| match item {
-        SelectItem::ExprWithAlias { alias, .. } => Some(alias.to_string()),
-        SelectItem::UnnamedExpr(expr) => column_name(expr).map(ToString::to_string),
-        _ => None,
-    }));
+    let names = select.projection.iter().filter_map(item_name);
+    let names = Vec::from_iter(names.map(ToString::to_string));
     let has_more = names.len() < select.projection.len();
     (names, has_more)
 }
@@ -261,7 +258,10 @@ impl Scope {
     }
 
     pub fn condition(&self, random: &mut SmallRng) -> Option<String> {
-        let column = self.columns.choose(random)?;
+        self.condition_on(self.columns.choose(random)?, random)
+    }
+
+    pub fn condition_on(&self, column: &Column, random: &mut SmallRng) -> Option<String> {
         let tests = [
             "> #",
             "> #",

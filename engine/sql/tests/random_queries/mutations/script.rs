@@ -32,6 +32,8 @@ pub struct Sink {
     /// The column with which the declaration starts.
     pub first: usize,
     pub on_conflict: &'static str,
+    /// Ends the name of its directory or topic.
+    pub location: String,
 }
 
 #[derive(Debug, Clone)]
@@ -182,13 +184,16 @@ impl Sink {
             |(name, field): &(String, LogicalField)| format!("{} {field}", quoted_name(name));
         let mut columns = Vec::from_iter(self.columns.iter().map(column));
         columns.rotate_left(self.first % self.columns.len().max(1));
+        let location = format!("{SINK}{}", self.location);
         let options = if self.key.is_empty() {
-            "'connector' = 'filesystem', 'path' = '/destination', 'format' = 'debezium-json'"
+            format!("'connector' = 'filesystem', 'path' = '/{location}', 'format' = '{CHANGES}'")
         } else {
             let key = list(self.key.iter().map(|name| quoted_name(name)));
             columns.push(format!("PRIMARY KEY ({key}) NOT ENFORCED"));
-            "'connector' = 'upsert-kafka', 'topic' = 'destination', 'properties.bootstrap.servers' = 'localhost:1', \
-             'key.format' = 'json', 'value.format' = 'json'"
+            format!(
+                "'connector' = 'upsert-kafka', 'topic' = '{location}', 'properties.bootstrap.servers' = 'localhost:1', \
+                 'key.format' = 'json', 'value.format' = 'json'"
+            )
         };
         format!(
             "CREATE TABLE {SINK} ({}) WITH ({options});\nINSERT INTO {SINK} ({})\n{query}{};\n",

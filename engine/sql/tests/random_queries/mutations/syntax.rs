@@ -200,6 +200,14 @@ pub fn item_expr(item: &mut SelectItem) -> Option<&mut Expr> {
     }
 }
 
+pub fn item_name(item: &SelectItem) -> Option<&Ident> {
+    match item {
+        SelectItem::ExprWithAlias { alias, .. } => Some(alias),
+        SelectItem::UnnamedExpr(expr) => column_name(expr),
+        _ => None,
+    }
+}
+
 /// The last part of a column reference.
 pub fn column_name(expr: &Expr) -> Option<&Ident> {
     match expr {

@@ -57,6 +57,10 @@ impl Trial<'_> {
         self.legs.last().unwrap()
     }
 
+    fn is_backfill(&self) -> bool {
+        self.last().start == Start::Continued
+    }
+
     /// Whether deleting all input takes back everything that any version has written.
     fn can_be_emptied(&self) -> bool {
         let is_retractable =
@@ -76,7 +80,6 @@ impl Trial<'_> {
         schedule: Schedule,
     ) -> Result<Outcome, Stop> {
         // A table that an edit adds is read as late in both runs. A backfill reads all tables from the start.
-        let is_backfill = self.last().start == Start::Continued;
         let first_part = |source: &v1::Source| {
             let reads = |version: &Version| {
                 version
@@ -85,7 +88,7 @@ impl Trial<'_> {
             };
             self.legs
                 .iter()
-                .find(|leg| is_backfill || reads(leg.version))
+                .find(|leg| self.is_backfill() || reads(leg.version))
                 .map_or(0, |leg| leg.parts.start)
         };
         let run = Run {
@@ -125,19 +128,20 @@ impl Trial<'_> {
         if sink.key.is_empty() && !self.legs[0].version.is_updating() {
             return rows(
                 "the rows after the edit differ",
-                &differences(&actual.recent, &expected.recent),
+                &differences(&actual.recent(), &expected.recent()),
             );
         }
-        rows(
-            "the sink differs",
-            &differences(&actual.contents, &expected.contents),
-        )
-        .or_else(|| {
-            rows(
-                "the emptied sink differs",
-                &differences(&actual.remains, &expected.remains),
-            )
-        })
+        let compare = |title, part: fn(&Outcome) -> &Counts| {
+            rows(title, &differences(part(actual), part(expected)))
+        };
+        // Later input often overwrites a wrong row. But these replays lack the watermarks of the job, so their rows can lag.
+        let has_watermark = |source: &v1::Source| source.watermark.is_some();
+        let can_lag = self.is_backfill() && self.last().version.sources().any(has_watermark);
+        compare("the sink differs", |run| &run.contents)
+            .or_else(|| compare("the emptied sink differs", |run| &run.remains))
+            .or_else(|| {
+                compare("the sink differs at the edit", |run| &run.at_cut).filter(|_| !can_lag)
+            })
     }
 
     fn examine(&self, records: &[Record], controls: u64) -> Result<Finding, Failure> {

@@ -2,7 +2,7 @@
 
 use rand::RngExt;
 use rand::rngs::SmallRng;
-use rand::seq::IndexedRandom;
+use rand::seq::{IndexedRandom, IteratorRandom};
 use weir_dataflow::types::LogicalField;
 use weir_dataflow::types::LogicalType::{self, *};
 
@@ -84,6 +84,24 @@ pub fn random_type(random: &mut SmallRng, depth: u32) -> LogicalType {
     }
 }
 
+/// The greatest number of a type, and the least whole one that is too great for it.
+pub fn limits(logical_type: &LogicalType) -> Option<[String; 2]> {
+    let integer = |max: i64| [max.to_string(), (i128::from(max) + 1).to_string()];
+    Some(match logical_type {
+        TinyInt => integer(i8::MAX.into()),
+        SmallInt => integer(i16::MAX.into()),
+        Int => integer(i32::MAX.into()),
+        BigInt => integer(i64::MAX),
+        Decimal(precision, scale) => {
+            let scale = scale.unsigned_abs();
+            let beyond = 10_u128.pow((precision - scale).into());
+            let fraction = "9".repeat(scale.into());
+            [format!("{}.{fraction}0", beyond - 1), beyond.to_string()]
+        }
+        _ => return None,
+    })
+}
+
 /// Calls `visit` for a column or field, and for the fields inside it. Elements have the name of their collection.
 pub fn each_field<'a>(
     name: &'a str,
@@ -126,6 +144,13 @@ pub fn change(field: &mut LogicalField, random: &mut SmallRng) {
                 *scale += step;
             }
             *scale = (*scale).clamp(0, *precision as i8);
+        }
+        integer @ (TinyInt | SmallInt | Int | BigInt) if random.random() => {
+            let others = [TinyInt, SmallInt, Int, BigInt].into_iter();
+            *integer = others
+                .filter(|other| *other != *integer)
+                .choose(random)
+                .unwrap();
         }
         other if random.random_bool(0.08) => *other = random_type(random, 0),
         other => *other = Family::of(other).random_type(random),
