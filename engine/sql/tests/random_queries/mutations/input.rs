@@ -317,7 +317,12 @@ impl Generator<'_> {
         let (minute, second) = (second / 60, second % 60);
         let times = [".250125", "", ".250125Z", "Z"]
             .map(|end| format!(r#""2024-01-01 00:{minute:02}:{second:02}{end}""#));
-        self.decodable(field, times.iter().map(String::as_str), 1)
+        // A lenient table would read a malformed time as NULL.
+        let field = LogicalField {
+            nullable: false,
+            ..field.clone()
+        };
+        self.decodable(&field, times.iter().map(String::as_str), 1)
             .pop()
             .unwrap_or("null".to_owned())
     }

@@ -10,10 +10,10 @@ use super::super::failure::Failure;
 use super::destination::{Counts, difference, projected, summed};
 use super::input::{DELETIONS, Record};
 use super::run::{Leg, Outcome, Run, Schedule, Start, Stop};
-use super::script::{CHANGES, Version};
+use super::script::{CHANGES, SinkColumns, Version};
 
 /// How many other schedules must agree before a difference counts.
-const CONTROLS: u64 = 24;
+const CONTROLS: u64 = 200;
 
 /// What the verdicts so far guarantee. Deletions always stay right.
 #[derive(Debug, Clone, PartialEq)]
@@ -111,15 +111,50 @@ impl Trial<'_> {
         self.run(&[leg], records, schedule)
     }
 
-    fn compare(&self, actual: &Outcome, expected: &Outcome) -> Option<Failure> {
-        let sink = &self.last().version.script.sink;
-        let columns = match &self.promise {
-            Promise::Exact => Vec::from_iter(sink.names()),
-            Promise::Columns(kept) => {
-                Vec::from_iter(sink.names().filter(|name| kept.contains(name)))
-            }
-            Promise::Deletions | Promise::Start => return None,
+    /// `None` if not even the rows are promised.
+    fn promised_columns(&self) -> Option<Vec<&String>> {
+        let names = self.last().version.script.sink.names();
+        match &self.promise {
+            Promise::Exact => Some(names.collect()),
+            Promise::Columns(kept) => Some(names.filter(|name| kept.contains(name)).collect()),
+            Promise::Deletions | Promise::Start => None,
+        }
+    }
+
+    /// Whether the sink only has another of the rows that an updating query has for a key. The order of updates decides that.
+    fn has_other_row_of_key(
+        &self,
+        [actual, expected]: [&Outcome; 2],
+        records: &[Record],
+    ) -> Option<bool> {
+        let (mut script, columns) = (self.last().version.script.clone(), self.promised_columns()?);
+        let key = std::mem::take(&mut script.sink.key);
+        script.sink.on_conflict = "";
+        let unkeyed = script.plan(SinkColumns::Declared)?;
+        let leg = Leg::of(&unkeyed, Start::Empty, 0..DELETIONS);
+        let all = self.run(&[leg], records, Schedule::usual(self.seed)).ok()?;
+        let keys = |rows: &Counts| BTreeSet::from_iter(rows.keys().map(|row| projected(row, &key)));
+        let values = |rows: &Counts| {
+            BTreeSet::from_iter(
+                rows.keys()
+                    .map(|row| projected(row, columns.iter().copied())),
+            )
         };
+        let fits = |part: fn(&Outcome) -> &Counts| {
+            keys(part(actual)) == keys(part(expected))
+                && values(part(actual)).is_subset(&values(part(&all)))
+        };
+        let is_open = !key.is_empty() && unkeyed.is_updating();
+        Some(
+            is_open
+                && fits(|run| &run.at_cut)
+                && fits(|run| &run.contents)
+                && fits(|run| &run.remains),
+        )
+    }
+
+    fn compare(&self, actual: &Outcome, expected: &Outcome) -> Option<Failure> {
+        let (sink, columns) = (&self.last().version.script.sink, self.promised_columns()?);
         let differences = |actual: &Counts, expected: &Counts| {
             let rows = difference(actual, expected).into_iter();
             summed(rows.map(|(row, count)| (projected(&row, columns.iter().copied()), count)))
@@ -149,6 +184,13 @@ impl Trial<'_> {
         let is_of_rows = |stop: &Stop| matches!(stop.error, Error::Data(_) | Error::Expression(_));
         let actual = match self.run(&self.legs, records, schedule) {
             Err(stop) if stop.leg == 0 => return Ok(Finding::InputFails),
+            // The permission to make a column NOT NULL asserts that no NULL is stored.
+            Err(stop)
+                if self.promise == Promise::Start
+                    && stop.error.to_string().contains("non-nullable") =>
+            {
+                return Ok(Finding::InputFails);
+            }
             Err(stop) if stop.is_at_start && !matches!(stop.error, Error::Data(_)) => {
                 return Err(Failure::Start(stop.error));
             }
@@ -182,7 +224,15 @@ impl Trial<'_> {
             Ok(actual) if expected.remains.is_empty() && !actual.remains.is_empty() => {
                 return Err(rows("deleted rows stay", &actual.remains).unwrap());
             }
-            Ok(actual) => self.compare(&actual, &expected),
+            Ok(actual) => {
+                let failure = self.compare(&actual, &expected);
+                if failure.is_some()
+                    && self.has_other_row_of_key([&actual, &expected], records) == Some(true)
+                {
+                    return Ok(Finding::Undetermined);
+                }
+                failure
+            }
         };
         let Some(failure) = failure else {
             return Ok(Finding::Holds);
