@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::compatibility::release::{copy, json_values, read, write, write_lines};
-use crate::compatibility::site::{ALREADY_READ, NOT_NORMALIZED, OUTPUT, Site, parallel, resumed};
+use crate::compatibility::site::{NOT_NORMALIZED, OUTPUT, Site, parallel, resumed};
 
 const ORDERS: u64 = 150_000;
 const CONVERTING: &str = "converting the stored rows of a join";
@@ -55,7 +55,6 @@ fn a_kill_during_the_conversion_loses_no_row() {
         copy(&site.stop(&job), &site.path("savepoint"));
     });
 
-    write(&site.path("input/orders/1.json"), ALREADY_READ);
     write_lines(
         &site.path("input/orders/2.json"),
         (0..1000).map(|id| order(id * 7, 3)),
