@@ -111,6 +111,14 @@ impl Trial<'_> {
         self.run(&[leg], records, schedule)
     }
 
+    fn adds_not_null(&self) -> bool {
+        let constraints = |leg: &Leg<'_>| {
+            let text = &leg.version.text;
+            text.matches("NOT NULL").count() + text.matches("PRIMARY KEY").count()
+        };
+        (self.legs.windows(2)).any(|pair| constraints(&pair[0]) < constraints(&pair[1]))
+    }
+
     /// `None` if not even the rows are promised.
     fn promised_columns(&self) -> Option<Vec<&String>> {
         let names = self.last().version.script.sink.names();
@@ -137,7 +145,7 @@ impl Trial<'_> {
         let values = |rows: &Counts| {
             BTreeSet::from_iter(
                 rows.keys()
-                    .map(|row| projected(row, columns.iter().copied())),
+                    .map(|row| projected(row, key.iter().chain(columns.iter().copied()))),
             )
         };
         let fits = |part: fn(&Outcome) -> &Counts| {
@@ -187,6 +195,7 @@ impl Trial<'_> {
             // The permission to make a column NOT NULL asserts that no NULL is stored.
             Err(stop)
                 if self.promise == Promise::Start
+                    && self.adds_not_null()
                     && stop.error.to_string().contains("non-nullable") =>
             {
                 return Ok(Finding::InputFails);
