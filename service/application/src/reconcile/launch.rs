@@ -219,11 +219,16 @@ impl Pass<'_> {
             && !progress.background
             && !self.draft.has_error(progress.operation_id)
             && self.successor().is_none();
-        is_awaited
-            && match self.job_has_checkpoint() {
-                true => self.job_restarts() == 0 && self.world.running_ms < FIRST_ROWS_MS,
-                false => self.world.running_ms < GRACE_MS,
-            }
+        let has_recovered = self.job().is_some_and(|job| {
+            (job.checkpoints.last()).is_some_and(|last| last.completed_ms >= job.restarted_ms)
+        });
+        let is_unproved = if has_recovered {
+            self.job_restarts() == 0 && self.world.running_ms < FIRST_ROWS_MS
+        } else {
+            self.world.running_ms < GRACE_MS
+        };
+        // A job that has run and then lost its slots has started.
+        is_awaited && is_unproved && !(self.world.job_waits && self.job_has_checkpoint())
     }
 
     /// Any failure ends the probation. After a restart, a new source that starts at "latest" would

@@ -159,15 +159,17 @@ fn a_first_deployment_fails_with_a_job_that_fails_at_once() {
 
 #[test]
 fn a_start_fails_although_a_checkpoint_has_preceded_the_bad_row() {
-    let mut world = World::new(1);
-    let id = world.request(update(Code::Good)).unwrap().unwrap();
-    world.run_until(|world| world.outside.committed > 1);
-    world.active_job().unwrap().code = Code::Fatal;
-    world.assert_consistent();
-    let operation = world.record().operation(id).unwrap();
-    assert_eq!(operation.status(), Status::Failed, "{operation:?}");
-    succeed(&mut world, update(Code::Good));
-    assert_output_continues(&mut world);
+    for code in [Code::Fatal, Code::CrashLoop] {
+        let mut world = World::new(1);
+        let id = world.request(update(Code::Good)).unwrap().unwrap();
+        world.run_until(|world| world.outside.committed > 1);
+        world.active_job().unwrap().code = code;
+        let status = |world: &World| world.record().operation(id).unwrap().status();
+        world.run_until(|world| status(world) != Status::InProgress);
+        assert_eq!(status(&world), Status::Failed, "{code:?}");
+        succeed(&mut world, update(Code::Good));
+        assert_output_continues(&mut world);
+    }
 }
 
 #[test]

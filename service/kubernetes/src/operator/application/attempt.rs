@@ -4,7 +4,7 @@
 //! that was accepted is never repeated, so a rolled-back spec causes no loop, and an emergency
 //! `weir app stop` or `weir app rollback` is not undone. For a refused one, see [`super::retry`].
 
-use weir_common::problem::{ErrorCode, Problem};
+use weir_common::problem::{Action, ErrorCode, Problem};
 use weir_proto::v1;
 use weir_proto::v1::application_health::Condition as Health;
 use weir_proto::v1::application_operation::Status as OperationStatus;
@@ -194,9 +194,13 @@ fn track(attempt: &mut Attempt, operation: &v1::ApplicationOperation) {
     if attempt.step == Step::Deploy && operation.to_version != 0 {
         attempt.version = Some(operation.to_version);
     }
+    let problem = Problem::of_operation(operation);
+    let keeps_trying = (problem.iter()).any(|problem| problem.offers(Action::CorrectOrStop));
     match operation.status() {
         OperationStatus::Unspecified | OperationStatus::InProgress => {}
         OperationStatus::Successful => complete_step(attempt),
+        // The spec is deployed. The conditions follow the health of its job, which may recover.
+        OperationStatus::Failed if keeps_trying && !operation.rolled_back => complete_step(attempt),
         OperationStatus::Failed | OperationStatus::Cancelled => {
             let outcome = if operation.rolled_back {
                 Outcome::RolledBack
@@ -204,7 +208,6 @@ fn track(attempt: &mut Attempt, operation: &v1::ApplicationOperation) {
                 Outcome::Failed
             };
             let cancelled = format!("operation {} was cancelled", operation.id);
-            let problem = Problem::of_operation(operation);
             let problem = problem.unwrap_or_else(|| Problem::new(ErrorCode::Cancelled, cancelled));
             fail(attempt, outcome, problem);
         }

@@ -1,7 +1,7 @@
 use k8s_openapi::api::core::v1::ConfigMap;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
-use weir_common::problem::{ErrorCode, Problem};
+use weir_common::problem::{Action, ErrorCode, Problem};
 use weir_proto::v1;
 use weir_proto::v1::ApplicationStatus as Phase;
 use weir_proto::v1::application_health::Condition as Health;
@@ -166,6 +166,25 @@ fn a_spec_with_a_final_outcome_is_not_sent_again() {
         );
         let (next, call) = advance(Some(&attempt), &desired(2, json!({})), &running());
         assert_eq!((next.number, call.is_some()), (2, true));
+    }
+}
+
+#[test]
+fn a_spec_whose_job_keeps_trying_is_deployed() {
+    let spec = desired(1, json!({}));
+    let (sent, _) = advance(None, &spec, &Observed::default());
+    let failure = Problem::new(ErrorCode::OperationFailed, "stop it");
+    let retrying = (failure.clone()).marking(Action::CorrectOrStop.worded("stop it"));
+    for (problem, outcome) in [(failure, Outcome::Failed), (retrying, Outcome::Succeeded)] {
+        let mut observed = observed(Phase::Running, Health::RestartLoop, 1);
+        observed.operation = Some(v1::ApplicationOperation {
+            status: Status::Failed.into(),
+            error: problem.message.clone(),
+            error_detail: Some(problem.detail()),
+            ..Default::default()
+        });
+        let (attempt, _) = advance(Some(&sent), &spec, &observed);
+        assert_eq!(attempt.outcome, Some(outcome));
     }
 }
 
