@@ -72,7 +72,9 @@ pub(super) fn compare<'a>(
             check.limit("is at another location, which receives only new changes");
         }
         if context.deletes_whole_rows(stage) {
-            check.object(format!("its location is new, but {UNWRITTEN}"), None);
+            let remedy = "if its rows have moved with it, pass '--allow-non-restored-state'";
+            let reason = format!("its location is new, but {UNWRITTEN}; {remedy}");
+            check.object(reason, None);
         }
         return Ok(check.findings);
     }
