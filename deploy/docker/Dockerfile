@@ -12,9 +12,9 @@ COPY service/dashboard .
 RUN npm run build
 
 # All stages are bookworm: the binary needs the glibc that it was built with.
-FROM rust:1.95.0-slim-bookworm AS build
+FROM rust:1.100.1-slim-bookworm AS build
 # As rust-toolchain.toml says, without the components that only a check needs.
-ENV RUSTUP_TOOLCHAIN=1.95.0
+ENV RUSTUP_TOOLCHAIN=1.100.1
 RUN apt-get update \
  && apt-get install -y --no-install-recommends build-essential ccache libclang-dev make \
     libsasl2-dev libssl-dev pkg-config rsync zlib1g-dev \
