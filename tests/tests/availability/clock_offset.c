@@ -1,19 +1,20 @@
 // Preloaded into a child process to shift its wall clock by the seconds in the file that
 // CLOCK_OFFSET_FILE names. libfaketime crashes the weir binary at startup. This allocates nothing,
 // so the allocator may read the clock while it initializes.
+#define _DEFAULT_SOURCE
 #include <fcntl.h>
 #include <stdlib.h>
 #include <sys/syscall.h>
 #include <time.h>
 #include <unistd.h>
 
-static long offset_seconds(void) {
+static long offset_seconds() {
     const char *path = getenv("CLOCK_OFFSET_FILE");
     int file = path ? open(path, O_RDONLY | O_CLOEXEC) : -1;
     if (file < 0) {
         return 0;
     }
-    char text[32] = {0};
+    char text[32] = {};
     ssize_t length = read(file, text, sizeof text - 1);
     close(file);
     return length > 0 ? atol(text) : 0;

@@ -23,7 +23,7 @@ impl FakeClock {
             offset: cluster.dir.path().join("clock_offset"),
         };
         let mut compile = Command::new("cc");
-        compile.args(["-shared", "-fPIC", "-x", "c", "-", "-o"]);
+        compile.args(["-std=c23", "-shared", "-fPIC", "-x", "c", "-", "-o"]);
         let source = include_str!("clock_offset.c");
         let compiled = run_with_input(compile.arg(&clock.library), source, WAIT).unwrap();
         assert!(compiled.status.success(), "{compiled:?}");

@@ -42,7 +42,7 @@ fn site_in_the_past() -> Site {
     let (library, offset) = (site.path("clock_offset.so"), site.path("clock_offset"));
     let source = checkout().join("tests/tests/availability/clock_offset.c");
     let mut compile = Command::new("cc");
-    compile.args(["-shared", "-fPIC", "-o"]);
+    compile.args(["-std=c23", "-shared", "-fPIC", "-o"]);
     succeed(compile.arg(&library).arg(source));
     write(&offset, (-AGE_SECONDS).to_string());
     let variables = [("LD_PRELOAD", library), ("CLOCK_OFFSET_FILE", offset)];
