@@ -61,7 +61,7 @@ pub fn run(config: &Config, shared: &Shared, args: StudioArgs) -> anyhow::Result
     command.args(launcher_flags(config, args));
     let error = command.exec();
     Err(anyhow!(
-        "cannot start {}: {error}; `weir studio` needs Python 3.10 or later, which you can \
+        "cannot start {}: {error}; `weir studio` needs Python 3.11 or later, which you can \
          choose with --conf python.executable=PATH",
         python.display()
     ))

@@ -32,8 +32,9 @@ pub enum PyFlinkError {
     #[error("python.executable is {}, which is not a working Python 3.8 or later: {reason}", path.display())]
     Unusable { path: PathBuf, reason: String },
     #[error(
-        "PyFlink {line} needs Python 3.{} to 3.{}, but there is none on the PATH. Install one, or set the \
-         configuration key python.executable.", supported(*line).start(), supported(*line).end()
+        "PyFlink {line} needs Python 3.{} to 3.{}, but there is none on the PATH. Install one, for example as \
+         python3.{}, or run `WEIR_PYTHON__EXECUTABLE=/path/to/python weir flink install {line} --python` once.",
+        supported(*line).start(), supported(*line).end(), supported(*line).end()
     )]
     NoPython { line: Line },
     #[error(

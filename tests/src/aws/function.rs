@@ -18,7 +18,7 @@ pub fn create_function(endpoint: &str, name: &str, code: &str) -> anyhow::Result
     let archive = std::fs::read(folder.path().join("code.zip"))?;
     let request = json!({
         "FunctionName": name,
-        "Runtime": "python3.11",
+        "Runtime": "python3.14",
         "Role": "arn:aws:iam::000000000000:role/r",
         "Handler": "code.handler",
         "Timeout": 30,

@@ -9,8 +9,13 @@ use crate::compatibility::release::checkout;
 
 /// An interpreter with the package's dependencies.
 pub fn interpreter() -> PathBuf {
-    let environment = succeed(&mut Command::new(checkout().join("tools/python-env.sh")));
-    Path::new(environment.trim()).join("bin/python")
+    scripts("dev").join("python")
+}
+
+/// The `bin` directory of one of the environments of `tools/python-env.sh`.
+pub fn scripts(kind: &str) -> PathBuf {
+    let environment = succeed(Command::new(checkout().join("tools/python-env.sh")).arg(kind));
+    Path::new(environment.trim()).join("bin")
 }
 
 /// The value of `PYTHONPATH`.

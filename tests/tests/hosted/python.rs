@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use serde_json::json;
+use serde_json::{Value, json};
 use weir_tests::eventually::eventually;
 use weir_tests::hosted::{environment, finish, jar, local, repository, succeed};
 use weir_tests::process::{can_switch_users, weir_binary};
@@ -15,14 +15,17 @@ use super::sql::{documented_output, service, sorted};
 
 const RUN_OPTIONS: &str = "kinesis.analytics.flink.run.options";
 
-/// With the caller's environment, which may name a proxy or a package index.
-pub fn install(line: &str) {
-    let mut command = Command::new(weir_binary());
-    succeed(
-        command
+/// With the caller's environment, which may name a proxy or a package index. Returns the interpreter.
+pub fn install(line: &str) -> PathBuf {
+    let base = succeed(Command::new(repository().join("tools/python-find.sh")).arg("pyflink"));
+    let printed = succeed(
+        Command::new(weir_binary())
             .envs(environment())
-            .args(["flink", "install", line, "--python"]),
+            .env("WEIR_PYTHON__EXECUTABLE", base.trim())
+            .args(["flink", "install", line, "--python", "--format", "json"]),
     );
+    let installed: Value = serde_json::from_str(&printed).unwrap();
+    installed["python"].as_str().unwrap().into()
 }
 
 fn zip(directory: &Path, output: &Path) {

@@ -90,6 +90,37 @@ fn other_jobs_stay_hosted_with_the_reason() {
     }
 }
 
+/// No interpreter is configured. `python3` is too new for PyFlink, and an older one has the package too.
+fn two_pythons() -> Vec<(String, String)> {
+    let [default, older] = ["dev", "pyflink"].map(python::scripts);
+    let rest = std::env::var("PATH").unwrap();
+    let path = format!("{}:{}:{rest}", default.display(), older.display());
+    let package = python::package(repository()).display().to_string();
+    vec![("PATH".into(), path), ("PYTHONPATH".into(), package)]
+}
+
+#[test]
+#[ignore = "long: make test-full"]
+fn a_configured_python_that_is_too_new_leaves_pyflink_functions_hosted() {
+    install("2.3");
+    let directory = tempfile::tempdir().unwrap();
+    let script = directory.path().join("double.py");
+    let program = "from pyflink.table import EnvironmentSettings, TableEnvironment
+from pyflink.table.udf import udf
+tables = TableEnvironment.create(EnvironmentSettings.in_streaming_mode())
+tables.create_temporary_function('twice', udf(lambda n: 2 * n, result_type='INT'))
+tables.execute_sql(\"CREATE TABLE t (n INT) WITH ('connector' = 'print')\")
+tables.execute_sql('INSERT INTO t SELECT twice(n) FROM (VALUES (20), (21)) AS v(n)').wait()";
+    std::fs::write(&script, program).unwrap();
+    let mut command = local(&script, "2.3");
+    command.envs(two_pythons()).envs(python::environment());
+    let said = finish(command.arg(NATIVE));
+    assert!(said.fine().contains("42"), "{said:?}");
+    for part in [FALLBACK, "the program runs on Python 3.11, but"] {
+        assert!(said.err.contains(part), "{said:?}");
+    }
+}
+
 #[test]
 #[ignore = "long: make test-full"]
 fn pyflink_jobs_run_their_functions_natively() {
@@ -98,7 +129,7 @@ fn pyflink_jobs_run_their_functions_natively() {
         install(line);
         let command = || {
             let mut command = local(&script, line);
-            command.envs(python::environment());
+            command.envs(two_pythons());
             command
         };
         let messages = compare(command, &[]);
@@ -116,7 +147,7 @@ fn a_native_pyflink_application_notices_a_changed_function() {
     install("2.3");
     library("2.3");
     let service = Service::with_options(ServiceOptions {
-        environment: [environment(), python::environment()].concat(),
+        environment: [environment(), two_pythons()].concat(),
         ..ServiceOptions::default()
     });
     let service = service.unwrap();

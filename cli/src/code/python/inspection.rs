@@ -34,7 +34,7 @@ fn pack(config: &Config, assignment: &InspectAssignment) -> anyhow::Result<v1::P
         .tempdir()
         .context("cannot create a temporary directory")?;
     let mut packer = Packer {
-        tool: Tool::with_cache(assignment.interpreter.clone(), scratch.path().to_owned()),
+        tool: Tool::of(assignment.interpreter.clone()).with_cache(scratch.path()),
         downloads: assignment.downloads.clone(),
         ..Packer::new(config, [])
     };

@@ -13,10 +13,10 @@ use super::{Packer, Tool, items, text};
 impl Packer {
     /// `main()` may run on a task manager, so requirements are installed in `scratch`.
     pub fn for_program(config: &Config, scratch: &Path) -> Self {
-        let packer = Self::new(config, []);
-        let executable = packer.tool.executable().to_owned();
-        let tool = Tool::with_cache(executable, scratch.to_owned());
-        Self { tool, ..packer }
+        Self {
+            tool: Tool::new(config).with_cache(scratch),
+            ..Self::new(config, [])
+        }
     }
 
     /// Loads the functions as a worker will, and describes them under their names.
@@ -48,16 +48,20 @@ impl Packer {
             .files
             .iter()
             .map(|path| self.find(path).to_string_lossy().into_owned());
-        let packer = Self {
-            tool: self.tool.preferring(executable.as_deref()),
-            ..self.clone()
-        };
-        let module = packer.tool.call(&json!({
+        let tool = self.tool.preferring(executable.as_deref());
+        let module = tool.call(&json!({
             "command": "program",
             "functions": Vec::from_iter(functions.iter().filter_map(describe)),
             "files": Vec::from_iter(files),
             "interpreter": of_main,
         }))?;
+        // PyFlink needs an older Python than most systems' default, and so do its pickles.
+        let suitable = module["executable"].as_str().filter(|_| !tool.is_chosen());
+        let executable = executable.or_else(|| suitable.map(str::to_owned));
+        let packer = Self {
+            tool: tool.preferring(suitable),
+            ..self.clone()
+        };
         let import_paths = Vec::from_iter(items(&module["import_paths"]).iter().map(text));
         let mut bundle = packer
             .with_notebook(module)

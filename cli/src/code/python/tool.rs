@@ -25,6 +25,8 @@ main()
 #[derive(Debug, Clone)]
 pub struct Tool {
     executable: PathBuf,
+    /// Whether a configuration key or a setting names the interpreter.
+    is_chosen: bool,
     /// Where requirements are installed, in place of the user's cache directory.
     cache: Option<PathBuf>,
 }
@@ -39,24 +41,34 @@ impl Tool {
         let executable = config.python.executable.clone().or_else(installed);
         Self {
             executable: executable.unwrap_or_else(|| "python3".into()),
+            is_chosen: config.python.executable.is_some(),
+            cache: None,
+        }
+    }
+
+    pub fn of(executable: PathBuf) -> Self {
+        Self {
+            executable,
+            is_chosen: true,
             cache: None,
         }
     }
 
     /// For a task manager, on which nothing would ever clear the user's cache directory.
-    pub fn with_cache(executable: PathBuf, cache: PathBuf) -> Self {
-        let cache = Some(cache);
-        Self { executable, cache }
+    pub fn with_cache(self, cache: &Path) -> Self {
+        let cache = Some(cache.to_owned());
+        Self { cache, ..self }
     }
 
-    pub fn executable(&self) -> &Path {
-        &self.executable
+    pub fn is_chosen(&self) -> bool {
+        self.is_chosen
     }
 
     /// With the interpreter of the setting 'python.client.executable', if there is one.
     pub fn preferring(&self, executable: Option<&str>) -> Self {
         Self {
             executable: executable.map_or_else(|| self.executable.clone(), PathBuf::from),
+            is_chosen: self.is_chosen || executable.is_some(),
             cache: self.cache.clone(),
         }
     }
@@ -91,7 +103,7 @@ impl Tool {
     fn unusable(&self, reason: &str) -> anyhow::Error {
         anyhow!(
             "cannot run Weir's Python package with '{}': {reason}. Install Weir's wheel into Python \
-             3.10 or later, and set WEIR_PYTHON__EXECUTABLE to that interpreter",
+             3.11 or later, and set WEIR_PYTHON__EXECUTABLE to that interpreter",
             self.executable.display()
         )
     }

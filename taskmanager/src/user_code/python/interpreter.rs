@@ -12,7 +12,7 @@ use crate::user_code::function::Diagnosis;
 
 /// A job scales through its parallelism, so native libraries get one thread per worker by default.
 const THREAD_VARIABLES: [&str; 3] = ["OMP_NUM_THREADS", "OPENBLAS_NUM_THREADS", "MKL_NUM_THREADS"];
-/// The depth of the binary in a virtual environment, as in `lib/python3.12/site-packages/weir/bin/weir`.
+/// The depth of the binary in a virtual environment, as in `lib/python3.15/site-packages/weir/bin/weir`.
 const ENVIRONMENT_DEPTH: usize = 7;
 
 /// The exit code with which [`BOOTSTRAP`] reports an unusable installation (`EX_CONFIG`).
@@ -22,7 +22,7 @@ pub(super) const EXIT_UNUSABLE: i32 = 78;
 const BOOTSTRAP: &str = r#"import sys
 sys.path[:] = [path for path in sys.path if path]
 try:
-    if sys.version_info < (3, 10):
+    if sys.version_info < (3, 11):
         raise ImportError("this is Python %d.%d" % sys.version_info[:2])
     from weir.worker.main import main
 except ImportError as error:
@@ -118,7 +118,7 @@ impl Interpreter {
     pub fn unusable(&self, reason: &str) -> Error {
         Error::Config(format!(
             "cannot run Python functions with '{}' (from {}): {reason}. Install Weir's wheel, which \
-             brings pyarrow, into Python 3.10 or later on every task manager, and set \
+             brings pyarrow, into Python 3.11 or later on every task manager, and set \
              'python.executable' to that interpreter",
             self.executable.display(),
             self.origin
@@ -156,7 +156,7 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let binary = root
             .path()
-            .join("lib/python3.12/site-packages/weir/bin/weir");
+            .join("lib/python3.15/site-packages/weir/bin/weir");
         assert_eq!(installed_with(&binary), None);
         let python = root.path().join("bin/python");
         std::fs::create_dir(root.path().join("bin")).unwrap();

@@ -7,12 +7,12 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 use weir_tests::hosted;
-use weir_tests::process::weir_binary;
 
 pub use self::code::Kind;
 use crate::compatibility::python;
 use crate::compatibility::release::{checkout, fixtures, json_values, read, write, write_lines};
 use crate::compatibility::site::{ALREADY_READ, RECORDING_HOST, STORAGE, Site};
+use crate::hosted::python::install;
 
 /// Enough for both subtasks to have state.
 const KEYS: u64 = 6;
@@ -39,10 +39,7 @@ impl Tally {
             site.environment = hosted::environment();
         }
         if kind == Kind::PyFlink {
-            // With the caller's environment, which may name a package index.
-            let mut install = Command::new(weir_binary());
-            install.envs(hosted::environment());
-            hosted::succeed(install.args(["flink", "install", "2.3", "--python"]));
+            install("2.3");
         }
         if matches!(kind, Kind::PythonFunctions | Kind::Notebook) {
             site.environment.extend(python::environment_of(source));
@@ -152,9 +149,10 @@ fn includes(actual: &Value, released: &Value) -> bool {
     }
 }
 
+/// That of PyFlink's interpreter.
 fn python_version() -> String {
     let script = "import sys; print(*sys.version_info[:2], sep='.')";
-    hosted::succeed(Command::new("python3").args(["-c", script]))
+    hosted::succeed(Command::new(install("2.3")).args(["-c", script]))
 }
 
 pub fn record(kind: Kind, fixture: &Path, source: &Path) {
@@ -195,9 +193,12 @@ pub fn resume(kind: Kind, fixture: &Path, source: &Path) {
     let released: Value = serde_json::from_str(&read(&fixture.join(LISTING))).unwrap();
     let listing = tally.listing();
     assert!(includes(&listing, &released), "{listing:#}\n{released:#}");
-    if kind == Kind::PyFlink && read(&fixture.join(PYTHON_VERSION)) != python_version() {
-        eprintln!("not resumed: its functions were pickled by another version of Python");
-        return;
+    if kind == Kind::PyFlink {
+        assert_eq!(
+            read(&fixture.join(PYTHON_VERSION)),
+            python_version(),
+            "PyFlink is installed for another Python; delete $WEIR_CACHE/flink/pyflink-*"
+        );
     }
 
     tally.process(3, 3, "b");
