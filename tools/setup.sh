@@ -125,7 +125,7 @@ case "${1:-build}" in
   lint)
     cargo_tool cargo-deny 0.19.0
     cargo_tool cargo-machete 0.9.1
-    python_tool ruff 0.14.10
+    python_tool ruff 0.17.9
     ;;
   unit | test) cargo_tool cargo-nextest 0.9.132 ;;
   bench) "$(dirname "$0")/../tests/bench/duckdb/setup.sh" >/dev/null ;;

@@ -6,7 +6,7 @@ DIR="${WEIR_CACHE:-$HOME/.cache/weir}/duckdb-$VERSION"
 
 if [ ! -e "$DIR/installed" ]; then
   echo "installing: duckdb $VERSION" >&2
-  python3 -m venv --clear "$DIR"
+  "$("$(dirname "$0")/../../../tools/python-find.sh" tools)" -m venv --clear "$DIR"
   "$DIR/bin/python" -m pip install --quiet --disable-pip-version-check "duckdb==$VERSION" >&2
   touch "$DIR/installed"
 fi

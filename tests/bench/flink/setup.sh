@@ -18,7 +18,8 @@ need() {
 install_flink() {
   need python3 pip mvn unzip java
   rm -rf "$DIR" && mkdir -p "$DIR/download" && cd "$DIR/download"
-  pip download -q --disable-pip-version-check --no-deps "apache-flink==$VERSION" "apache-flink-libraries==$VERSION"
+  # PyFlink has no wheels for later versions of Python, and only its jars and scripts are used.
+  pip download -q --disable-pip-version-check --no-deps --python-version 3.11 "apache-flink==$VERSION" "apache-flink-libraries==$VERSION"
   unzip -q -o apache_flink_libraries-*.whl
   unzip -q -o "apache_flink-$VERSION"-*.whl 'pyflink/bin/*' 'pyflink/conf/*'
   for artifact in "flink-sql-gateway:$VERSION" "flink-sql-connector-kafka:$KAFKA_CONNECTOR"; do

@@ -5,8 +5,9 @@ VERSION="${FLINK_VERSION:-2.3.0}"
 DIR="${WEIR_CACHE:-$HOME/.cache/weir}/flink/pyflink-$VERSION"
 
 if [ ! -e "$DIR/installed" ]; then
-  python3 -m venv --clear "$DIR"
-  "$DIR/bin/python" -m pip install --quiet --disable-pip-version-check "apache-flink==$VERSION" >&2
+  "$("$(dirname "$0")/../../../tools/python-find.sh" pyflink)" -m venv --clear "$DIR"
+  # Beam imports pkg_resources, which later versions of setuptools lack.
+  "$DIR/bin/python" -m pip install --quiet --disable-pip-version-check "apache-flink==$VERSION" "setuptools<81" >&2
   touch "$DIR/installed"
 fi
 echo "$DIR/bin/python"
