@@ -1,14 +1,16 @@
 #!/usr/bin/env bash
 # Links Node.js and npm into $WEIR_CACHE/tools/bin if the installed version is too old for the dashboard.
 set -euo pipefail
-version=22.22.3
+version=26.15.1
+# The oldest that service/dashboard/package.json accepts.
+major=${version%%.*}
 tools=${WEIR_CACHE:-$HOME/.cache/weir}/tools
-root=$tools/node-$version
+root=$tools/node-$major
 
-# The versions that service/dashboard/package.json accepts.
-is_suitable='const [a, b] = process.versions.node.split(".").map(Number);
-process.exit((a === 20 && b >= 19) || (a === 22 && b >= 13) || a >= 24 ? 0 : 1)'
-command -v npm >/dev/null && node -e "$is_suitable" 2>/dev/null && exit
+# Links to another version would hide the system's Node.js.
+[ "$tools/bin/node" -ef "$root/bin/node" ] || rm -f "$tools"/bin/{node,npm,npx}
+installed=$(node -p process.versions.node 2>/dev/null) || installed=0
+((${installed%%.*} >= major)) && command -v npm >/dev/null && exit
 
 download() {
   local name file
@@ -17,7 +19,7 @@ download() {
   trap 'rm -rf "$stage"' EXIT
   for file in "$name.tar.gz" SHASUMS256.txt; do
     if ! curl -fsSL --retry 3 -o "$stage/$file" "https://nodejs.org/dist/v$version/$file"; then
-      echo "cannot download Node.js: install version 22 and npm, then run this again" >&2
+      echo "cannot download Node.js: install version $major and npm, then run this again" >&2
       exit 1
     fi
   done
@@ -28,7 +30,8 @@ download() {
 
 mkdir -p "$tools/bin"
 if [ ! -x "$root/bin/npm" ]; then
-  echo "installing: Node.js $version"
-  { command -v micromamba >/dev/null && micromamba create -qy -p "$root" -c conda-forge "nodejs=$version"; } || download
+  [ "$installed" = 0 ] || echo "found Node.js $installed, but the dashboard needs $major or later, with npm"
+  echo "installing: Node.js $major"
+  { command -v micromamba >/dev/null && micromamba create -qy -p "$root" -c conda-forge "nodejs=$major"; } || download
 fi
 ln -sf "$root"/bin/{node,npm,npx} "$tools/bin/"

@@ -51,7 +51,7 @@ fn built_or_placeholder(out: &Path) -> io::Result<PathBuf> {
     remove(&files)?;
     if let Err(error) = build(&work.join("service/dashboard"), &files) {
         println!(
-            "cargo::warning=Building without the web dashboard, which needs Node.js 20.19 or later \
+            "cargo::warning=Building without the web dashboard, which needs Node.js 26 or later \
              and npm. To add it, install them and run `cargo clean -p weir-dashboard` before the \
              next build. Cause:"
         );

@@ -10,6 +10,12 @@ export default defineConfig({
     license: { fileName: "licenses.txt" },
     chunkSizeWarningLimit: 1000,
     reportCompressedSize: false,
+    rolldownOptions: {
+      // Libraries carry directives for React's compiler and server, which mean nothing in this bundle.
+      onLog(level, log, print) {
+        if (log.code !== "MODULE_LEVEL_DIRECTIVE" || !log.id?.includes("/node_modules/")) print(level, log);
+      },
+    },
   },
   server: {
     // The Host header is kept, because the gateway requires it to match Origin.

@@ -60,7 +60,7 @@ function Canvas({ content, width }: { content: GraphContent; width: number }) {
           nodeTypes={NODE_TYPES}
           edgeTypes={EDGE_TYPES}
           defaultEdgeOptions={EDGE_OPTIONS}
-          colorMode={colorMode}
+          forceColorMode={colorMode}
           fitView
           fitViewOptions={FIT}
           minZoom={0.1}
