@@ -29,20 +29,25 @@ MODULES = [
 ]
 LOG4J = ["api", "core", "slf4j-impl", "1.2-api"]
 COMMON = [
-    *(f"org.apache.logging.log4j:log4j-{name}:2.25.3" for name in LOG4J),
+    *(f"org.apache.logging.log4j:log4j-{name}:2.26.1" for name in LOG4J),
     # Newer than Flink 1.20's own choice, 2.12.7, which cannot deserialize lambdas on Java 17.
-    *(f"org.scala-lang:scala-{name}:2.12.20" for name in ["library", "reflect"]),
+    *(f"org.scala-lang:scala-{name}:2.12.21" for name in ["library", "reflect"]),
     # MSF provides this to its applications.
     "com.amazonaws:aws-kinesisanalytics-runtime:1.2.0",
 ]
 # Without the RPC loader, Flink cannot start a cluster of its own. Only Flink's Scala shell needs the compiler.
 EXCLUDED = [f"{FLINK}:flink-rpc-akka-loader", "org.scala-lang:scala-compiler"]
-COMPILER = "org.eclipse.jdt:ecj:3.40.0"
+COMPILER = "org.eclipse.jdt:ecj:3.47.0"
 LINES = {
     "1.20": {
         "release": "1.20.3",
-        # Programs for Flink 1 are built for Java 11, which includes Nashorn.
-        "extra": [f"{FLINK}:flink-streaming-scala_2.12:1.20.3", "org.openjdk.nashorn:nashorn-core:15.6"],
+        "extra": [
+            f"{FLINK}:flink-streaming-scala_2.12:1.20.3",
+            # Programs for Flink 1 are built for Java 11, which includes Nashorn.
+            "org.openjdk.nashorn:nashorn-core:15.7",
+            # Flink 1.20's own choice, 9.5, cannot read the classes of Java 22 and later, as its closure cleaner must.
+            f"{FLINK}:flink-shaded-asm-9:9.10.1-22.0",
+        ],
         "s3": "1.20.1",
     },
     "2.3": {
@@ -51,10 +56,11 @@ LINES = {
         "s3": "2.3.0",
     },
 }
-HADOOP = [f"org.apache.hadoop:hadoop-client-{name}:3.4.3" for name in ["api", "runtime"]]
+HADOOP = [f"org.apache.hadoop:hadoop-client-{name}:3.5.0" for name in ["api", "runtime"]]
 # For Flink 1.20, and taken without their dependencies. A job can have all of them on one class path.
 CONNECTORS = {
     "postgres-cdc": [f"{FLINK}:flink-sql-connector-postgres-cdc:3.5.0"],
+    # The driver is the last one of MySQL 8.0, for which the connector's Debezium was written.
     "mysql-cdc": [f"{FLINK}:flink-sql-connector-mysql-cdc:3.5.0", "com.mysql:mysql-connector-j:8.0.33"],
     "iceberg": [*(f"org.apache.iceberg:iceberg-{name}:1.11.0" for name in ["flink-runtime-1.20", "aws-bundle"]), *HADOOP],
     "paimon": ["org.apache.paimon:paimon-flink-1.20:1.3.1", *HADOOP],

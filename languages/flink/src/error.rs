@@ -19,7 +19,7 @@ pub struct UnsupportedVersion(pub String);
 pub enum JavaError {
     #[error(
         "Flink programs need Java 17 or later, but there is no `java` on the PATH. Install a JRE (for example the \
-         package openjdk-17-jre-headless), or set JAVA_HOME or the configuration key java.home."
+         package openjdk-25-jre-headless), or set JAVA_HOME or the configuration key java.home."
     )]
     NotFound,
     #[error(

@@ -10,6 +10,7 @@ use weir_common::config::JavaConfig;
 
 use crate::error::JavaError;
 
+/// Flink 1.20 and 2.3 target Java 17, and the libraries in a program may not run on a newer one.
 const OLDEST_VERSION: u32 = 17;
 const QUERY_TIMEOUT: Duration = Duration::from_secs(30);
 const LIBJVM_DIRS: [&str; 2] = ["lib/server", "lib/client"];
@@ -22,7 +23,7 @@ pub struct Java {
     pub executable: PathBuf,
     /// The JVM's shared library.
     pub libjvm: PathBuf,
-    /// The feature release, such as 17.
+    /// The feature release, such as 25.
     pub version: u32,
 }
 

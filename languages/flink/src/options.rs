@@ -57,9 +57,13 @@ pub fn defaults(java: &Java, library: &Library) -> Result<Vec<String>, LibraryEr
     options.extend(OPENED.map(|package| format!("--add-opens=java.base/{package}=ALL-UNNAMED")));
     options.extend(EXPORTED.map(|package| format!("--add-exports={package}=ALL-UNNAMED")));
     match java.version {
-        // Flink intercepts System.exit with a security manager, and Hadoop's login depends on that API.
+        // Hadoop and Kafka log in with `Subject.getSubject`. For later versions, see `SubjectLookup.java`.
         18..=23 => options.push("-Djava.security.manager=allow".to_owned()),
-        24.. => options.push("--enable-native-access=ALL-UNNAMED".to_owned()),
+        // Flink needs both, so their warnings are nothing that a user can act on.
+        24.. => options.extend([
+            "--enable-native-access=ALL-UNNAMED".to_owned(),
+            "--sun-misc-unsafe-memory-access=allow".to_owned(),
+        ]),
         _ => {}
     }
     options.push(format!(

@@ -98,7 +98,7 @@ fn with_javac(source: &Path, files: &[PathBuf], line: &str, output: &Path) {
         "-encoding",
         "UTF-8",
         "--release",
-        "17",
+        "25",
         "-d",
     ]);
     javac

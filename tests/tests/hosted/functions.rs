@@ -319,7 +319,7 @@ fn a_scala_function_uses_the_scala_of_flink() {
     let directory = tempfile::tempdir().unwrap();
     let output = directory.path().join("twice.jar");
     let mut jars = class_path("1.20");
-    jars.push(maven_jar("org.scala-lang:scala-compiler:2.12.20"));
+    jars.push(maven_jar("org.scala-lang:scala-compiler:2.12.21"));
     let mut compiler = Command::new("java");
     compiler
         .args(JVM_OPTIONS.split(' '))

@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use serde_json::Value;
 use tempfile::TempDir;
 use weir_tests::aws::scripted::{Reply, Scripted};
-use weir_tests::hosted::{finish, jar, library, local, maven_jar, succeed, weir};
+use weir_tests::hosted::{self, LINES, finish, jar, library, local, maven_jar, succeed, weir};
 use weir_tests::said::Said;
 use weir_tests::services::Service;
 
@@ -261,6 +261,40 @@ fn a_program_may_rely_on_java_11() {
 
 #[test]
 #[ignore = "long: make test-full"]
+fn a_program_for_java_25_runs_with_older_libraries_and_without_warnings() {
+    for line in LINES {
+        let said = finish(&mut local(&jar("tests/programs/java25", line), line));
+        assert_eq!(
+            said.fine().trim(),
+            "main: CN=alice, task: CN=bob, outside: nobody"
+        );
+        assert!(!said.err.contains("WARN"), "{said:?}");
+    }
+}
+
+#[test]
+#[ignore = "long: make test-full"]
+fn java_17_runs_a_program_and_refuses_one_for_java_25() {
+    let home = succeed(Command::new(hosted::repository().join("tools/jdk.sh")).arg("17"));
+    for line in LINES {
+        let example = maven_jar(&format!(
+            "org.apache.flink:flink-examples-streaming:{line}.0"
+        ));
+        let mut command = local(&example, line);
+        command.args([
+            "--class",
+            "org.apache.flink.streaming.examples.wordcount.WordCount",
+        ]);
+        let said = finish(command.env("WEIR_JAVA__HOME", home.trim()));
+        assert!(said.fine().contains("(slings,1)"), "{said:?}");
+    }
+    let mut command = local(&jar("tests/programs/java25", LINE), LINE);
+    finish(command.env("WEIR_JAVA__HOME", home.trim()))
+        .refuses(&["needs Java 25, but the JVM is Java 17", "java.home"]);
+}
+
+#[test]
+#[ignore = "long: make test-full"]
 fn a_connector_for_an_older_flink_fails_at_once_and_is_named() {
     let scratch = tempfile::tempdir().unwrap();
     let connector = "org.apache.flink:flink-sql-connector-kafka:1.16.0";
@@ -278,7 +312,7 @@ fn a_connector_for_an_older_flink_fails_at_once_and_is_named() {
 #[ignore = "long: make test-full"]
 fn a_program_uses_its_own_scala_and_writes_to_s3_with_weirs_settings() {
     let scratch = tempfile::tempdir().unwrap();
-    let program = program_with("org.scala-lang:scala-library:2.13.16", scratch.path());
+    let program = program_with("org.scala-lang:scala-library:2.13.18", scratch.path());
 
     let s3 = Service::s3("hosted-library").unwrap();
     let endpoint = s3.endpoint();
@@ -298,7 +332,7 @@ fn a_program_uses_its_own_scala_and_writes_to_s3_with_weirs_settings() {
                  'format' = 'csv'); SELECT * FROM t";
     let said = finish(weir().envs(settings).args(["sql", "-e", query]));
     assert_eq!(
-        said.fine().matches("main 2.13.16 task 2.13.16").count(),
+        said.fine().matches("main 2.13.18 task 2.13.18").count(),
         1,
         "{said:?}"
     );

@@ -1,4 +1,4 @@
-//! Compiles Weir's Java host against a runtime library, once for each version of its sources.
+//! Compiles Weir's Java host against a runtime library, once for each version of its sources and of Java.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -110,7 +110,9 @@ struct Compiler<'a> {
 impl Compiler<'_> {
     async fn jar_in(&self, dir: &Path) -> Result<PathBuf, LibraryError> {
         let hosts = dir.join("host");
-        let jar = hosts.join(format!("weir-host-{}.jar", fingerprint(&self.sources)));
+        // The compiler links against the classes of the Java that runs it.
+        let (sources, java) = (fingerprint(&self.sources), self.java.version);
+        let jar = hosts.join(format!("weir-host-{sources}-java{java}.jar"));
         if jar.is_file() {
             return Ok(jar);
         }

@@ -1,7 +1,14 @@
 package weir.host.bridge;
 
+import weir.host.library.SubjectLookup;
+
 /** The methods that the {@code jvm} crate registers. A handle names a Rust object. */
 final class Native {
+  // This is the first class that an embedded JVM initializes.
+  static {
+    SubjectLookup.restore();
+  }
+
   private Native() {}
 
   /** Element 0 of a frame is its message, and the others are its payloads. */

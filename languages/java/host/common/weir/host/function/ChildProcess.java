@@ -11,6 +11,7 @@ import java.util.Arrays;
 import java.util.Optional;
 import java.util.concurrent.Executors;
 import java.util.concurrent.TimeUnit;
+import weir.host.library.SubjectLookup;
 
 /** Ties the life of this JVM to the process that has started it. */
 public final class ChildProcess {
@@ -31,6 +32,7 @@ public final class ChildProcess {
   public static void run(Service service) {
     int status = 0;
     try {
+      SubjectLookup.restore();
       System.setIn(InputStream.nullInputStream());
       endWithParent();
       preferAsOomVictim();
