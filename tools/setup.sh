@@ -4,7 +4,7 @@
 # Usage: tools/setup.sh build|dashboard|workspace|package|lint|unit|test [full]|bench|image
 # build: the binary alone. workspace: the tests' and benchmarks' code as well, without the services.
 # lint and test also install the linters and cargo-nextest into $WEIR_CACHE/tools/bin, and, like dashboard, Node.js.
-# bench also installs DuckDB.
+# lint, test, bench and image also install a JDK and Maven there. bench also installs DuckDB.
 set -euo pipefail
 packages=()
 want() { # want PACKAGE COMMAND-OR-FILE
@@ -23,8 +23,6 @@ want zlib1g-dev /usr/include/zlib.h
 [ "${1:-build}" = build ] || want libsasl2-dev /usr/include/sasl/sasl.h
 [[ ! "${1:-build}" =~ ^(dashboard|lint|test|bench)$ ]] || want curl curl
 if [ "${1:-build}" = test ]; then
-  want openjdk-17-jdk-headless javac
-  want maven mvn
   want zstd zstd
   # The names that service/dashboard/playwright.config.ts looks for.
   [ -n "${WEIR_CHROMIUM:-}" ] || command -v chromium chromium-browser google-chrome google-chrome-stable >/dev/null || packages+=(chromium)
@@ -47,10 +45,6 @@ if [ "${1:-build}" = bench ]; then
   want linux-perf perf
   want valgrind valgrind
 fi
-if [[ "${1:-build}" =~ ^(bench|lint)$ ]]; then
-  want openjdk-17-jdk-headless javac
-  want maven mvn
-fi
 if [[ "${1:-build}" =~ ^(bench|test)$ ]]; then
   want python3-pip pip
   want unzip unzip
@@ -64,7 +58,6 @@ if [ "${1:-build}" = image ]; then
   want debootstrap /usr/sbin/debootstrap
   want golang go
   want iproute2 ip
-  want openjdk-17-jdk-headless javac
   want patchelf patchelf
   want python3-pytest /usr/lib/python3/dist-packages/pytest
   want python3-yaml /usr/lib/python3/dist-packages/yaml
@@ -95,6 +88,7 @@ if ! command -v cargo >/dev/null 2>&1; then
   exit 1
 fi
 [[ ! "${1:-build}" =~ ^(dashboard|lint|test)$ ]] || "$(dirname "$0")/setup-node.sh"
+[[ ! "${1:-build}" =~ ^(lint|test|bench|image)$ ]] || "$(dirname "$0")/setup-java.sh"
 [[ ! "${1:-build}" =~ ^(workspace|lint|unit|test)$ ]] || (cd "$(dirname "$0")/.." && . tools/rocksdb.sh && install_prebuilt_rocksdb)
 
 cargo_tool() { # cargo_tool CRATE VERSION

@@ -10,7 +10,7 @@ CODE = {"sql": "sequence.sql", "function": "function.sql", "jar": "sequence.jar"
 
 def build_jar(directory, main_class):
     libraries = mount_image("weir:flink").root.glob("opt/weir/flink/*/lib/*.jar")
-    run("javac", "--release", "17", "-proc:none", "-cp", ":".join(map(str, libraries)), "-d", directory / "classes", directory / f"{main_class}.java")
+    run("javac", "--release", "25", "-proc:none", "-cp", ":".join(map(str, libraries)), "-d", directory / "classes", directory / f"{main_class}.java")
     run("jar", "--create", "--file", directory / f"{main_class.lower()}.jar", "--main-class", main_class, "-C", directory / "classes", ".")
 
 

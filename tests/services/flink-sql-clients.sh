@@ -23,7 +23,7 @@ exec 9>&-
 case "${1:-}" in
   install) say "installed" ;;
   client)
-    FLINK_HOME="$FLINK/home" FLINK_CONF_DIR="$FLINK/home/conf.stock" FLINK_LOG_DIR=$PWD JVM_ARGS="${JVM[*]}" \
+    JAVA_HOME="$FLINK/jdk" FLINK_HOME="$FLINK/home" FLINK_CONF_DIR="$FLINK/home/conf.stock" FLINK_LOG_DIR=$PWD JVM_ARGS="${JVM[*]}" \
       exec "$FLINK/home/bin/sql-client.sh" gateway --endpoint "$2" --history "$PWD/history" "${@:3}" ;;
   jdbc)
     exec java "${JVM[@]}" -cp "$DRIVER/*" "$TESTS/programs/jdbc-client/JdbcClient.java" "jdbc:flink://$2" "${@:3}" ;;

@@ -14,13 +14,13 @@ fetch() {
   done
   install "$1"/protoc-*.exe "$1/protoc"
 }
-need mvn; need javac
+need mvn
 once "$DIR" fetch
 BUILD=$(mktemp -d); trap 'rm -rf "$BUILD"' EXIT
 CLASSES="$BUILD:$DIR/*:$FLINK/home/lib/*"
 PROTO="$TESTS/samples/interop/proto"
 WELL_KNOWN=$(echo "$("$TESTS/services/format-peer.sh")"/lib/*/site-packages/grpc_tools/_proto)
 find "$PROTO" -name '*.proto' -exec "$DIR/protoc" -I "$PROTO" -I "$WELL_KNOWN" --java_out="$BUILD" {} +
-find "$BUILD" "$TESTS/interop" -name '*.java' -exec javac -J-XX:TieredStopAtLevel=1 -proc:none -nowarn -d "$BUILD" -cp "$CLASSES" {} +
-java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Xmx1g -Duser.timezone=UTC --add-opens=java.base/java.{util,lang}=ALL-UNNAMED \
+find "$BUILD" "$TESTS/interop" -name '*.java' -exec "$FLINK/jdk/bin/javac" -J-XX:TieredStopAtLevel=1 -proc:none -nowarn -d "$BUILD" -cp "$CLASSES" {} +
+"$FLINK/jdk/bin/java" -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Xmx1g -Duser.timezone=UTC --add-opens=java.base/java.{util,lang}=ALL-UNNAMED \
   -Djava.io.tmpdir="$BUILD" -cp "$CLASSES" RunSql "$1"

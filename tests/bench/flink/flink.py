@@ -76,6 +76,7 @@ class Cluster:
         self.rest = "http://127.0.0.1:%d" % self.rest_port
         self.gateway = "http://127.0.0.1:%d/v1" % self.gateway_port
         self.environment = dict(os.environ, FLINK_HOME=self.home, FLINK_CONF_DIR=work + "/conf", FLINK_PID_DIR=work, FLINK_LOG_DIR=work + "/log")
+        self.environment["JAVA_HOME"] = folder + "/jdk"
 
     def configure(self) -> None:
         os.makedirs(self.work + "/log")

@@ -11,12 +11,12 @@ DIR="${WEIR_CACHE:-$HOME/.cache/weir}/flink-$VERSION"
 
 need() {
   for command in "$@"; do
-    command -v "$command" >/dev/null || { echo "tests/bench/flink/setup.sh needs '$command' (Debian: openjdk-17-jdk-headless maven python3-pip unzip)" >&2; exit 1; }
+    command -v "$command" >/dev/null || { echo "tests/bench/flink/setup.sh needs '$command': run tools/setup.sh bench" >&2; exit 1; }
   done
 }
 
 install_flink() {
-  need python3 pip mvn unzip java
+  need python3 pip mvn unzip
   rm -rf "$DIR" && mkdir -p "$DIR/download" && cd "$DIR/download"
   # PyFlink has no wheels for later versions of Python, and only its jars and scripts are used.
   pip download -q --disable-pip-version-check --no-deps --python-version 3.11 "apache-flink==$VERSION" "apache-flink-libraries==$VERSION"
@@ -33,11 +33,18 @@ install_flink() {
   cd "$DIR" && rm -rf download && touch whole
 }
 
+# Flink 2.3 is built for Java 17, and does not support Java 25.
+link_jdk() {
+  local home
+  home=$("$HERE/../../../tools/jdk.sh" 17)
+  ln -sfn "$home" "$DIR/jdk"
+}
+
 compile_sources() {
   local stamp
   stamp=$(cat "$HERE"/*/*.java | sha256sum | cut -c1-16)
   [ -e "$DIR/source-$stamp" ] && return
-  need javac jar
+  local PATH="$DIR/jdk/bin:$PATH"
   local out="$DIR/classes"
   rm -rf "$out" "$DIR"/source-* && mkdir -p "$out/META-INF/services"
   javac -nowarn -d "$out" -cp "$DIR/home/lib/*" "$HERE"/*/*.java
@@ -54,7 +61,7 @@ compile_sources() {
 # Flink's Parquet format needs Hadoop's classes.
 install_formats() {
   need mvn
-  for artifact in org.apache.flink:flink-sql-{avro,parquet}:"$VERSION" org.apache.hadoop:hadoop-client-{api,runtime}:3.4.2; do
+  for artifact in org.apache.flink:flink-sql-{avro,parquet}:"$VERSION" org.apache.hadoop:hadoop-client-{api,runtime}:3.5.0; do
     mvn -q -B dependency:copy -Dartifact="$artifact" -DoutputDirectory="$DIR/home/lib"
   done
   touch "$DIR/formats"
@@ -66,10 +73,10 @@ install_iceberg() {
   touch "$DIR/iceberg"
 }
 
-# The JDBC connector names Flink 2.0, and works with 2.3.
+# The JDBC connector names Flink 2.2, and works with 2.3.
 install_connectors() {
   need mvn
-  for artifact in org.apache.flink:flink-sql-avro-confluent-registry:"$VERSION" org.apache.flink:flink-connector-jdbc-{core,postgres}:4.0.0-2.0 org.postgresql:postgresql:42.7.7; do
+  for artifact in org.apache.flink:flink-sql-avro-confluent-registry:"$VERSION" org.apache.flink:flink-connector-jdbc-{core,postgres}:4.1.0-2.2 org.postgresql:postgresql:42.7.15; do
     mvn -q -B dependency:copy -Dartifact="$artifact" -DoutputDirectory="$DIR/home/lib"
   done
   touch "$DIR/connectors"
@@ -85,6 +92,7 @@ install_s3() {
 }
 
 [ -e "$DIR/whole" ] || install_flink >&2
+[ -x "$DIR/jdk/bin/javac" ] || link_jdk >&2
 [ -e "$DIR/formats" ] || install_formats >&2
 [ -e "$DIR/iceberg" ] || install_iceberg >&2
 [ -e "$DIR/connectors" ] || install_connectors >&2
