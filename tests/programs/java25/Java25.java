@@ -23,7 +23,9 @@ public final class Java25 {
     return Subject.doAs(subject, (PrivilegedAction<String>) Java25::user);
   }
 
-  /** Flink reads the class file to remove the reference to this object, which is not serializable. */
+  /**
+   * Flink reads the class file to remove the reference to this object, which is not serializable.
+   */
   private MapFunction<String, String> describe() {
     return new MapFunction<>() {
       private static final long serialVersionUID = 1;

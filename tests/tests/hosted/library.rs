@@ -274,6 +274,19 @@ fn a_program_for_java_25_runs_with_older_libraries_and_without_warnings() {
 
 #[test]
 #[ignore = "long: make test-full"]
+fn code_that_needs_an_older_java_is_explained() {
+    for place in ["main", "task"] {
+        let mut command = local(&jar("tests/programs/java25", LINE), LINE);
+        command.args(["--set", "restart-strategy.type=none"]);
+        finish(command.args(["--class", "Sandbox", "--", place])).refuses(&[
+            "a library in the program does not support Java",
+            "java.home",
+        ]);
+    }
+}
+
+#[test]
+#[ignore = "long: make test-full"]
 fn java_17_runs_a_program_and_refuses_one_for_java_25() {
     let home = succeed(Command::new(hosted::repository().join("tools/jdk.sh")).arg("17"));
     for line in LINES {

@@ -28,7 +28,10 @@ final class Diagnosis {
         return cause.getMessage();
       }
     }
-    Optional<String> hint = LinkErrors.connectorAdvice(thrown).or(() -> hint(causes));
+    Optional<String> hint =
+        LinkErrors.connectorAdvice(thrown)
+            .or(() -> LinkErrors.javaAdvice(thrown))
+            .or(() -> hint(causes));
     if (thrown instanceof ProgramInvocationException && !isFromMain(thrown)) {
       return mainClassProblem(thrown, program, hint);
     }

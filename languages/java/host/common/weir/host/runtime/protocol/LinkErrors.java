@@ -20,6 +20,12 @@ public final class LinkErrors {
   /** The class that lacks a method or a superclass is not on the stack. */
   private static final Pattern SUBJECT = Pattern.compile("^(?:Receiver class|class) ([\\w$.]+) ");
 
+  /** What ASM, Byte Buddy and the JDK say to code that was written for an older Java. */
+  private static final Pattern NEWER_JAVA =
+      Pattern.compile(
+          "Unsupported class file major version|not supported by the current version of Byte Buddy"
+              + "|Setting a Security Manager is not supported|getSubject is not supported");
+
   private LinkErrors() {}
 
   public static boolean isConnector(String className) {
@@ -31,20 +37,31 @@ public final class LinkErrors {
     return culprit(thrown).filter(LinkErrors::isConnector).map(LinkErrors::upgrade);
   }
 
-  /** As {@link #connectorAdvice}, for any class of the program. */
+  /** Says what to do if the program's code cannot run on this version of Java. */
+  public static Optional<String> javaAdvice(Throwable thrown) {
+    int java = Runtime.version().feature();
+    String advice =
+        "a library in the program does not support Java %d; upgrade it, or set java.home to an"
+            + " older Java, such as 17";
+    return ExceptionUtils.getThrowableList(thrown).stream()
+        .filter(cause -> java > 17 && NEWER_JAVA.matcher(message(cause)).find())
+        .findFirst()
+        .map(cause -> advice.formatted(java));
+  }
+
+  /** As {@link #connectorAdvice} for any class of the program, or else {@link #javaAdvice}. */
   static Optional<String> advice(Throwable thrown) {
-    return culprit(thrown).map(LinkErrors::upgrade);
+    return culprit(thrown).map(LinkErrors::upgrade).or(() -> javaAdvice(thrown));
   }
 
   /** Leaves out failed static initializers and native libraries, which a restart may cure. */
   static Optional<Throwable> find(Throwable thrown) {
     return ExceptionUtils.getThrowableList(thrown).stream()
-        .filter(
-            cause ->
-                cause instanceof IncompatibleClassChangeError
-                    || cause instanceof VerifyError
-                    || cause instanceof ClassFormatError
-                    || cause instanceof NoClassDefFoundError && !message(cause).contains(" "))
+        .filter(cause ->
+            cause instanceof IncompatibleClassChangeError
+                || cause instanceof VerifyError
+                || cause instanceof ClassFormatError
+                || cause instanceof NoClassDefFoundError && !message(cause).contains(" "))
         .findFirst();
   }
 
@@ -62,11 +79,10 @@ public final class LinkErrors {
   private static Optional<String> culprit(Throwable thrown) {
     ClassLoader library = LinkErrors.class.getClassLoader();
     return find(thrown).filter(LinkErrors::missesFlinkApi).stream()
-        .flatMap(
-            error ->
-                Stream.concat(
-                    SUBJECT.matcher(message(error)).results().map(match -> match.group(1)),
-                    Arrays.stream(error.getStackTrace()).map(StackTraceElement::getClassName)))
+        .flatMap(error ->
+            Stream.concat(
+                SUBJECT.matcher(message(error)).results().map(match -> match.group(1)),
+                Arrays.stream(error.getStackTrace()).map(StackTraceElement::getClassName)))
         .filter(name -> library.getResource(name.replace('.', '/') + ".class") == null)
         .findFirst();
   }
