@@ -48,7 +48,7 @@ fi
 if [[ "${1:-build}" =~ ^(bench|test)$ ]]; then
   want python3-pip pip
   want unzip unzip
-  # For the S3 server.
+  # For the S3 server. An old Go only downloads a current one; see need_go in tests/services/common.sh.
   want golang go
 fi
 if [ "${1:-build}" = image ]; then
@@ -85,6 +85,10 @@ if [ ${#packages[@]} -gt 0 ]; then
 fi
 if ! command -v cargo >/dev/null 2>&1; then
   echo "cargo is missing: install Rust with rustup (https://rustup.rs), then run this again" >&2
+  exit 1
+fi
+if [ "${1:-build}" = test ] && ! cc -std=c23 -fsyntax-only -x c /dev/null 2>/dev/null; then
+  echo "the tests compile C23, which $(cc --version | head -n 1) does not know: install GCC 16 as cc, then run this again" >&2
   exit 1
 fi
 [[ ! "${1:-build}" =~ ^(dashboard|lint|test)$ ]] || "$(dirname "$0")/setup-node.sh"
