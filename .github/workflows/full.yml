@@ -10,30 +10,28 @@ permissions:
 
 jobs:
   test:
-    runs-on: ubuntu-24.04
+    runs-on: ubuntu-26.04
     timeout-minutes: 240
     strategy:
       fail-fast: false
       matrix:
         shard: [1, 2, 3, 4, 5, 6, 7, 8]
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           # The upgrade tests build the released commits.
           fetch-depth: 0
       - uses: ./.github/actions/prepare
         with:
           cache: full
-      - uses: mamba-org/setup-micromamba@v2
       - run: make test-full ALL=1 SHARD=${{ matrix.shard }}/${{ strategy.job-total }}
 
   simulate:
-    runs-on: ubuntu-24.04
+    runs-on: ubuntu-26.04
     timeout-minutes: 180
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - uses: ./.github/actions/prepare
         with:
           cache: simulation
-      - uses: mamba-org/setup-micromamba@v2
       - run: make simulate

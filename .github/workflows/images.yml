@@ -16,10 +16,10 @@ concurrency:
 
 jobs:
   build:
-    runs-on: ubuntu-24.04
+    runs-on: ubuntu-26.04
     timeout-minutes: 180
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - name: Build both images from the full Dockerfile
         run: |
           for target in base flink; do
@@ -28,7 +28,7 @@ jobs:
             docker run --rm --entrypoint python3 "weir:$target" -c 'import pip, weir'
           done
           docker cp "$(docker create weir:base):/usr/local/bin/weir" weir
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: binary
           path: weir
@@ -37,11 +37,11 @@ jobs:
   # A binary that was built on the runner would need a newer glibc than the images have.
   pods:
     needs: build
-    runs-on: ubuntu-24.04
+    runs-on: ubuntu-26.04
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/download-artifact@v4
+      - uses: actions/checkout@v7
+      - uses: actions/download-artifact@v8
         with:
           name: binary
           path: bin

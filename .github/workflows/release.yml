@@ -14,7 +14,7 @@ jobs:
   packages:
     strategy:
       matrix:
-        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+        runner: [ubuntu-26.04, ubuntu-26.04-arm]
     runs-on: ${{ matrix.runner }}
     container:
       # The image's glibc, 2.35, decides where the packages run. A newer image excludes older systems.
@@ -45,7 +45,7 @@ jobs:
         env:
           # The runner sets HOME to /github/home instead of root's home directory, which rustup takes for a sign of sudo.
           RUSTUP_INIT_SKIP_SUDO_CHECK: "yes"
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       # The steps run as root, and the checkout action trusts the directory only for its own commands.
       - name: Trust the workspace, which belongs to the runner's user
         run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
@@ -63,7 +63,7 @@ jobs:
       # Both architectures write the chart under the same name.
       - if: runner.arch != 'X64'
         run: rm dist/*.tgz
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: dist-${{ runner.arch }}
           path: dist/
@@ -73,8 +73,8 @@ jobs:
     strategy:
       matrix:
         include:
-          - {runner: ubuntu-24.04, arch: amd64}
-          - {runner: ubuntu-24.04-arm, arch: arm64}
+          - {runner: ubuntu-26.04, arch: amd64}
+          - {runner: ubuntu-26.04-arm, arch: arm64}
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 180
     permissions:
@@ -84,7 +84,7 @@ jobs:
       ARCH: ${{ matrix.arch }}
       TOKEN: ${{ github.token }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - run: docker login "$REGISTRY" --username "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"
       - name: Build and push both images
         run: |
@@ -99,14 +99,14 @@ jobs:
 
   publish:
     needs: [packages, images]
-    runs-on: ubuntu-24.04
+    runs-on: ubuntu-26.04
     permissions:
       contents: write
       packages: write
     env:
       GH_TOKEN: ${{ github.token }}
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           pattern: dist-*
           path: dist

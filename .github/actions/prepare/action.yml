@@ -1,5 +1,5 @@
 name: Prepare
-description: Installs the Rust toolchain and restores the build cache.
+description: Installs the Rust toolchain and micromamba, and restores the build cache.
 inputs:
   cache:
     description: Jobs with the same name share a cache.
@@ -10,10 +10,12 @@ runs:
     - name: Install the toolchain of rust-toolchain.toml
       run: rustup toolchain install
       shell: bash
+    # With it, the make targets install the versions of Python, Java and Node.js that the runner lacks.
+    - uses: mamba-org/setup-micromamba@v3
     - name: Turn off incremental builds, whose data would exceed the cache's size limit
       run: echo CARGO_INCREMENTAL=0 >>"$GITHUB_ENV"
       shell: bash
-    - uses: actions/cache@v4
+    - uses: actions/cache@v6
       with:
         path: |
           ~/.cache/weir
