@@ -31,13 +31,14 @@ RUN --mount=type=cache,target=/cache,sharing=locked \
     make build FEATURES=kerberos WEIR_CACHE=/cache \
  && strip bin/weir
 
-FROM debian:bookworm-slim AS system
+FROM python:3.15-slim-bookworm AS system
 # libstdc++6: RocksDB is C++. ca-certificates: S3, Kafka and all else over TLS.
 # libsasl2-2, libssl3 and zlib1g: librdkafka. krb5-user and the SASL module: Kerberos logins to Kafka.
+# Weir would prefer a python3 beside its binary to the one on the PATH.
 RUN apt-get update \
  && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends ca-certificates libstdc++6 \
-    krb5-user libsasl2-2 libsasl2-modules-gssapi-mit libssl3 python3 tini zlib1g \
- && rm -rf /var/lib/apt/lists/* \
+    krb5-user libsasl2-2 libsasl2-modules-gssapi-mit libssl3 tini zlib1g \
+ && rm -rf /var/lib/apt/lists/* /usr/local/bin/python /usr/local/bin/python3 \
  && groupadd --gid 10001 weir \
  && useradd --uid 10001 --gid 10001 --no-create-home --home-dir /var/lib/weir --shell /usr/sbin/nologin weir \
  && install -d -o 10001 -g 10001 -m 0750 /var/lib/weir
@@ -50,16 +51,26 @@ CMD ["--help"]
 # The environment of Python functions. Its pip installs python.requirements.
 FROM system AS python-packages
 RUN apt-get update \
- && apt-get install -y --no-install-recommends binutils python3-venv \
+ && apt-get install -y --no-install-recommends binutils \
  && rm -rf /var/lib/apt/lists/*
 COPY languages/python/requirements /src/requirements
 ENV PIP_CONSTRAINT=/src/requirements/constraints.txt PIP_NO_CACHE_DIR=1
-RUN python3 -m venv /opt/weir/python \
+RUN python3.15 -m venv /opt/weir/python \
  && /opt/weir/python/bin/pip install -r /src/requirements/runtime.txt pandas
 COPY languages/python /src/python
 # The wheel is built around a placeholder, so that the image has the binary only once.
 RUN WEIR_BIN=/bin/true /opt/weir/python/bin/pip install /src/python \
  && ln -sf /usr/local/bin/weir /opt/weir/python/bin/weir \
+ && chmod -R a+rX /opt/weir
+
+# The same for the functions of PyFlink programs. Debian's Python 3.11 is the newest that PyFlink 1.20 supports.
+FROM python-packages AS pyflink-packages
+RUN apt-get update \
+ && apt-get install -y --no-install-recommends python3.11-venv \
+ && rm -rf /var/lib/apt/lists/*
+RUN python3.11 -m venv /opt/weir/python3.11 \
+ && WEIR_BIN=/bin/true /opt/weir/python3.11/bin/pip install -r /src/requirements/pyflink.txt /src/python \
+ && rm /opt/weir/python3.11/bin/weir \
  && chmod -R a+rX /opt/weir
 
 # On some architectures, pip compiles dependencies of PyFlink, which needs a JDK and a C compiler.
@@ -80,12 +91,13 @@ RUN JAVA_HOME=/usr/lib/jvm/java-17-openjdk-$(dpkg --print-architecture) WEIR_JAV
 FROM system AS flink
 # libpython3.11: PyFlink's thread mode embeds the interpreter.
 RUN apt-get update \
- && apt-get install -y --no-install-recommends libpython3.11 openjdk-17-jre-headless \
+ && apt-get install -y --no-install-recommends libpython3.11 python3.11 openjdk-17-jre-headless \
  && rm -rf /var/lib/apt/lists/*
 COPY --from=python-packages /opt/weir/python /opt/weir/python
+COPY --from=pyflink-packages /opt/weir/python3.11 /opt/weir/python3.11
 COPY --from=flink-libraries /opt/weir/flink /opt/weir/flink
 COPY --from=build /src/bin/weir /usr/local/bin/weir
-ENV WEIR_JAVA__LIBRARY_DIR=/opt/weir/flink PATH=/opt/weir/python/bin:$PATH
+ENV WEIR_JAVA__LIBRARY_DIR=/opt/weir/flink PATH=/opt/weir/python/bin:/opt/weir/python3.11/bin:$PATH
 USER 10001:10001
 
 # The last stage is the default target.

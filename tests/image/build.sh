@@ -6,14 +6,20 @@ binary=$1 work=$2
 buildah() { command buildah --root "$work/storage" --runroot "$work/state" --storage-driver overlay "$@"; }
 buildah rm --all
 
-base=debian:bookworm-slim
+base=python:3.15-slim-bookworm
 if ! buildah inspect --type image "$base" >/dev/null 2>&1; then
   container=$(buildah from scratch)
   root=$(buildah mount "$container")
-  debootstrap --variant=minbase bookworm "$root"
+  debootstrap --variant=minbase --include=ca-certificates,libbz2-1.0,libffi8,libsqlite3-0,libssl3,tzdata bookworm "$root"
+  # This host's Python takes the place of the official image's.
+  prefix=$("${WEIR_IMAGE_PYTHON:?}" -c 'import sys; print(sys.base_prefix)')
+  [ "$prefix" != /usr ] || { echo "the images need a Python 3.15 with a directory of its own, as pyenv and micromamba install it" >&2; exit 1; }
+  cp -a "$prefix/." "$root/opt/cpython"
+  for name in python python3 python3.15; do ln -s /opt/cpython/bin/python3.15 "$root/usr/local/bin/$name"; done
   rm -f "$root"/var/cache/apt/archives/*.deb
   # Downloads during the build must trust what this host trusts.
   [ ! -d /usr/local/share/ca-certificates ] || cp -rL /usr/local/share/ca-certificates "$root/usr/local/share"
+  chroot "$root" update-ca-certificates
   printf '[global]\ncert = /etc/ssl/certs/ca-certificates.crt\n' >"$root/etc/pip.conf"
   buildah config --env PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin "$container"
   buildah commit --rm "$container" "$base"
@@ -49,4 +55,4 @@ build() { # IMAGE CONTEXT BINARY DOCKERFILE FLINK-INSTALL TARGET...
 
 mkdir -p "$work/context/languages"
 rsync -a --delete --exclude __pycache__ --exclude '.*' --exclude /python/tests languages/python "$work/context/languages"
-build weir "$work/context" "$binary" deploy/docker/Dockerfile '1.20 --python' build python-packages flink-libraries flink base
+build weir "$work/context" "$binary" deploy/docker/Dockerfile '1.20 --python' build python-packages pyflink-packages flink-libraries flink base
