@@ -3,7 +3,7 @@
 #   docker build -f deploy/docker/Dockerfile -t weir .                        for SQL and Python functions
 #   docker build -f deploy/docker/Dockerfile --target flink -t weir:flink .   also with Java and Flink's libraries
 
-FROM node:22-bookworm-slim AS dashboard
+FROM node:26-bookworm-slim AS dashboard
 WORKDIR /src/service/dashboard
 COPY service/dashboard/package.json service/dashboard/package-lock.json service/dashboard/.npmrc ./
 RUN npm ci
