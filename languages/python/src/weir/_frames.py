@@ -130,7 +130,7 @@ def _times(value: Any) -> Iterator[tuple[Any, int]]:
     # NaT is not equal to itself.
     elif isinstance(value, dt.date | dt.time | dt.timedelta) and value == value:
         if isinstance(value, dt.datetime) and value.utcoffset() is not None:
-            value = value.astimezone(dt.timezone.utc)
+            value = value.astimezone(dt.UTC)
         yield value, getattr(value, "nanosecond", 0)
 
 

@@ -100,7 +100,7 @@ def _temporal(value: Any) -> tuple[str, str]:
             return "timestamp", f"{dt.datetime.isoformat(value, ' ', 'microseconds')}{nanosecond:03}" if nanosecond else value.isoformat(" ")
         if nanosecond:
             raise ValueError(f"a timestamp with a time zone has at most microseconds, but the value is {value}")
-        return "instant", value.astimezone(dt.timezone.utc).replace(tzinfo=None).isoformat(" ", "microseconds")
+        return "instant", value.astimezone(dt.UTC).replace(tzinfo=None).isoformat(" ", "microseconds")
     if isinstance(value, dt.date):
         return "date", value.isoformat()
     if isinstance(value, dt.time):

@@ -9,7 +9,7 @@ import tempfile
 import warnings
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from datetime import date, datetime, timedelta, timezone
+from datetime import UTC, date, datetime, timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -176,7 +176,7 @@ def _time_argument(start: str | date | timedelta | None) -> str | None:
     if isinstance(start, timedelta):
         return f"{start // timedelta(milliseconds=1)}ms"
     if isinstance(start, datetime):
-        return datetime.fromtimestamp(start.timestamp(), timezone.utc).isoformat()
+        return datetime.fromtimestamp(start.timestamp(), UTC).isoformat()
     return None if start is None else str(start)
 
 

@@ -8,7 +8,7 @@ import itertools
 import threading
 from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple, Self
 
 from ._operation import Operation
 from ._sidecar import Message
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 _CANCEL_TIMEOUT = 10.0
 
 
-class RowKind(str, enum.Enum):
+class RowKind(enum.StrEnum):
     """What a change does to the result. Members compare equal to Flink's short names, such as "+I"."""
 
     INSERT = "+I"
@@ -35,9 +35,6 @@ class RowKind(str, enum.Enum):
     def is_retraction(self) -> bool:
         """Whether the change removes its row from the result."""
         return self in (RowKind.UPDATE_BEFORE, RowKind.DELETE)
-
-    def __str__(self) -> str:
-        return self.value
 
 
 _KINDS = list(RowKind)
@@ -131,7 +128,7 @@ class ChangeStream:
             with contextlib.suppress(Error, TimeoutError):
                 self._session._sidecar.wait_for_job(self.job_id, _CANCEL_TIMEOUT)
 
-    def __enter__(self) -> ChangeStream:
+    def __enter__(self) -> Self:
         return self
 
     def __exit__(self, *exception: object) -> None:

@@ -11,7 +11,7 @@ import threading
 import warnings
 import weakref
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any
+from typing import Any, Self
 
 from . import _parameters
 from ._operation import Operation
@@ -163,7 +163,7 @@ class Session:
         """Cancels the session's queries. INSERT jobs keep running on a service; on an embedded cluster they commit their output and end."""
         self._sidecar.close()
 
-    def __enter__(self) -> Session:
+    def __enter__(self) -> Self:
         return self
 
     def __exit__(self, kind: type[BaseException] | None, *details: object) -> None:

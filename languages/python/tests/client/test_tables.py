@@ -12,7 +12,7 @@ from support import rows
 
 import weir
 
-INSTANT = dt.datetime(2024, 3, 10, 2, 30, 0, 123456, dt.timezone.utc)
+INSTANT = dt.datetime(2024, 3, 10, 2, 30, 0, 123456, dt.UTC)
 COLUMNS = {
     "a `b`; --": (pa.bool_(), True),
     "u8": (pa.uint8(), 255),
@@ -122,7 +122,7 @@ NOON = dt.datetime(2026, 1, 1, 12)
     [
         [NOON.date(), NOON],
         [[NOON], [NOON.replace(tzinfo=dt.timezone(dt.timedelta(hours=2)))]],
-        [dt.time(12, tzinfo=dt.timezone.utc)],
+        [dt.time(12, tzinfo=dt.UTC)],
         [NOON, pd.Timestamp("2026-01-01 00:00:00.000000001")],
     ],
     ids=["date", "zone", "time", "nanoseconds"],

@@ -35,6 +35,10 @@ def load(tmp_path: Path, *cells: str) -> dict:
         (["T = []\ndef fill(into):\n    into.append(5)", "fill(T)", "RATE = T[0]", FUNCTION], 5),
         (["from math import *", "%matplotlib inline\n!ls\nRATE = floor(pi)\nRATE?", FUNCTION], 3),
         (["import absent_module, math", "RATE = math.isqrt(9)", FUNCTION], 3),
+        (["lazy import absent_module, math", "RATE = math.isqrt(9)", FUNCTION], 3),
+        (["D = [{'a': 1}, {'b': 2}]", "RATE = sum({**d for d in D}.values()) + len([*d for d in D])", "d = undefined", FUNCTION], 5),
+        (["n = 4", "RATE = t'{n}'.values[0]", FUNCTION], 4),
+        (["type Rate = int", "other: int = undefined", "RATE: Rate = 2", FUNCTION], 2),
         (["%%time\nRATE = 7", FUNCTION], 7),
         (["import os, pathlib\nP = pathlib.Path('absent')", "os.remove('absent')\nP.unlink()", "RATE = len(os.fspath(P))", FUNCTION], 6),
         (

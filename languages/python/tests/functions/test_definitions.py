@@ -94,6 +94,25 @@ def test_a_wrong_definition_names_the_function(options, message):
         udf(lambda a: a, name="f", **options)
 
 
+def test_annotations_may_name_what_only_a_type_checker_imports():
+    source = """
+import abc
+class Scale(abc.ABC):
+    last: Missing
+    def apply(self, x: Missing) -> Missing:
+        return 2 * x
+def f(a: Missing, b: int, c: list[Missing] | None = None) -> int:
+    return Scale().apply(b)
+"""
+    namespace = {"__name__": "__main__"}
+    exec(source, namespace)
+    function = deserialize(serialize(udf(namespace["f"])))
+    assert [it and it.name for it in function.argument_types] == [None, "BIGINT", None]
+    assert function(0, 4) == 8
+    namespace["Missing"] = str
+    assert namespace["f"].__annotations__["a"] is str
+
+
 def test_a_pickle_from_another_python_version_is_rejected():
     data = serialize(udf(lambda: 7, result_type=int))
     assert deserialize(data)() == 7

@@ -6,6 +6,7 @@ import subprocess
 import sys
 
 import pytest
+from support import REPOSITORY
 
 from weir.deploy import pack, runtime
 from weir.functions import fingerprint
@@ -125,6 +126,7 @@ def f(x):
         ("mine.py", '"eur", 1', '"eur", 10', True),
         ("registry.py", "* 2", "* 3", True),
         ("plugins.py", "5", "7", True),
+        ("mine.py", "import json", "lazy import json", True),
         ("data/r.json", "1", "2", True),
         ("plugins.py", "6", "7", True),
         ("plugins.py", "6", "6  # A comment.", False),
@@ -202,3 +204,29 @@ def test_stored_fingerprints_stay_valid_in_other_processes(tmp_path, monkeypatch
             subprocess.check_output([sys.executable, tmp_path / "cell.py"], text=True)
             == "f8e8bbf7205c013d66045ec0205f71a3/values:2c3be0862de5c31f9fee69f37262cdad\n"
         )
+
+
+CAPTURED = {
+    "annotations": "class K:\n    a: int = 1\n    def m(self, x: int) -> int:\n        return super().m(x)",
+    "dataclass": "import dataclasses\n@dataclasses.dataclass(frozen=True, slots=True)\nclass K:\n    a: int = 1",
+    "enum": "import enum\nclass K(enum.IntEnum):\n    A = 1",
+    "protocol": "import typing\nclass K(typing.Protocol):\n    def m(self): return 1",
+    "scopes": "from decimal import Decimal\ni = 5\nALL = [i for i in range(3)]\ndef K():\n    class C:\n        z: float\n    d: Decimal = 1\n    return ALL",
+}
+PRINT_FINGERPRINTS = """
+import importlib, sys
+from weir.functions import fingerprint
+for name in sys.argv[1:]:
+    f = importlib.import_module(name).f
+    print(name, fingerprint.of_pickle(f), fingerprint.of_import(f, f"{name}.f", ["."]))
+"""
+
+
+def test_fingerprints_are_those_of_the_oldest_python(tmp_path):
+    modules = [f"with_{name}" for name in CAPTURED]
+    for module, source in zip(modules, CAPTURED.values(), strict=True):
+        (tmp_path / f"{module}.py").write_text(f"import weir\n{source}\n@weir.udf\ndef f(x: int) -> int:\n    return len([K])\n")
+    oldest = subprocess.check_output([REPOSITORY / "tools/python-find.sh", "pyflink"], text=True).strip()
+    old, new = (subprocess.check_output([python, "-B", "-c", PRINT_FINGERPRINTS, *modules], cwd=tmp_path, text=True) for python in (oldest, sys.executable))
+    assert new.splitlines() == old.splitlines()
+    assert len(new.splitlines()) == len(modules)

@@ -2,7 +2,7 @@
 
 import tarfile
 import zipfile
-from datetime import date, datetime, time, timezone
+from datetime import UTC, date, datetime, time
 from decimal import Decimal
 from zoneinfo import ZoneInfo
 
@@ -121,8 +121,8 @@ def as_series(value, sql):
         ("DECIMAL(3, 1)", Decimal("1.26"), Decimal("1.3")),
         ("DATE", datetime(2026, 1, 1), date(2026, 1, 1)),
         ("TIMESTAMP(3)", NOON.replace(tzinfo=ZoneInfo(ZONE)), NOON),
-        ("TIMESTAMP_LTZ(3)", NOON.replace(tzinfo=ZoneInfo("Asia/Tokyo")), NOON.replace(hour=3, tzinfo=timezone.utc)),
-        ("TIMESTAMP_LTZ(3)", NOON, NOON.replace(tzinfo=timezone.utc)),
+        ("TIMESTAMP_LTZ(3)", NOON.replace(tzinfo=ZoneInfo("Asia/Tokyo")), NOON.replace(hour=3, tzinfo=UTC)),
+        ("TIMESTAMP_LTZ(3)", NOON, NOON.replace(tzinfo=UTC)),
         ("ARRAY<INT>", [1.0, None], [1, None]),
     ],
     ids=str,
@@ -144,7 +144,7 @@ def test_a_result_keeps_its_value(convert, kind, value, expected):
         ("DOUBLE", Decimal("1e400")),
         ("DECIMAL(3, 1)", Decimal("100")),
         ("DATE", NOON),
-        ("TIME(3)", time(12, tzinfo=timezone.utc)),
+        ("TIME(3)", time(12, tzinfo=UTC)),
         ("TIMESTAMP(3)", NOON.replace(tzinfo=ZoneInfo("Asia/Tokyo"))),
         ("ARRAY<INT>", [1.5]),
         ("MAP<STRING, INT>", {"a": 1.5}),
@@ -161,7 +161,7 @@ def test_a_result_that_would_change_is_rejected(convert, kind, value):
     ("kind", "value"),
     [
         ("BIGINT", 2**53 + 1),
-        ("TIMESTAMP_LTZ(3)", datetime(2026, 3, 29, 2, 30, tzinfo=timezone.utc)),
+        ("TIMESTAMP_LTZ(3)", datetime(2026, 3, 29, 2, 30, tzinfo=UTC)),
         ("TIMESTAMP(9)", pd.Timestamp("2026-01-01 00:00:00.000000001")),
         ("ARRAY<DOUBLE>", [1.5, None]),
         ("ARRAY<TIMESTAMP(9)>", [pd.Timestamp("2026-01-01 00:00:00.000000001"), None]),

@@ -1,7 +1,7 @@
 """Every SQL type survives a round trip in every mode, and results that do not fit are errors."""
 
 from collections import Counter
-from datetime import date, datetime, time, timedelta, timezone
+from datetime import UTC, date, datetime, time, timedelta, timezone
 from decimal import Decimal
 
 import pandas as pd
@@ -17,7 +17,7 @@ from weir.worker.from_python import from_python
 from weir.worker.series import from_series, to_series
 from weir.worker.to_python import to_python
 
-UTC = timezone.utc
+UTC = UTC
 NANOS = NanoDatetime.of(datetime(1969, 12, 31, 23, 59, 59, 123456), 789)
 
 # The SQL type, a SQL expression, and its Python value.

@@ -52,7 +52,6 @@ def test_a_result_that_is_not_json_is_rejected(session: weir.Session, result: ob
         values(session, "SELECT wrong(n) FROM (VALUES (1)) AS t(n)")
 
 
-@pytest.mark.skipif(not hasattr(pa, "json_"), reason="needs pyarrow 19")
 def test_a_registered_json_column_is_a_variant(session: weir.Session) -> None:
     session.register_table("documents", pa.table({"v": pa.array([json.dumps({"a": {"c": 1, "b": 2}}), None], pa.json_())}))
     assert values(session, "SELECT v['a'] FROM documents") == ['{"b":2,"c":1}', None]

@@ -199,5 +199,5 @@ def test_missing_packages_and_paths_are_explained(tmp_path, service):
     empty = f"--conf=python.executable={tmp_path}/empty/bin/python"
     assert "needs the notebook extra" in failure(service, empty)
     assert "cannot import Weir's Python package" in failure(service, empty, PYTHONPATH="")
-    assert "needs Python 3.10 or later" in failure(service, f"--conf=python.executable={tmp_path}/absent")
+    assert "needs Python 3.11 or later" in failure(service, f"--conf=python.executable={tmp_path}/absent")
     assert "absent.ipynb does not exist" in failure(service, f"--conf=python.executable={sys.executable}", str(tmp_path / "absent.ipynb"))

@@ -6,6 +6,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 
 from . import known_calls as known
+from .statements import results_of
 
 # An object is identified by the node that creates it. Everything that is imported from a package is one object, the package's name.
 Objects = frozenset[ast.AST | str]
@@ -150,8 +151,7 @@ class Tracker:
             self._assign(loop.target, self._visit(loop.iter, scope).part, scope, certain=True)
             for condition in loop.ifs:
                 self._visit(condition, scope)
-        results = [node.key, node.value] if isinstance(node, ast.DictComp) else [node.elt]
-        return _new(node, _union(self._visit(result, scope) for result in results).objects)
+        return _new(node, _union(self._visit(result, scope) for result in results_of(node)).objects)
 
     def _assignment(self, node: ast.Assign | ast.AnnAssign | ast.AugAssign | ast.NamedExpr | ast.Delete, scope: Scope, *, certain: bool) -> Value:
         source = None if isinstance(node, ast.Delete) else node.value

@@ -3,6 +3,7 @@
 import base64
 import io
 import pickle
+import shutil
 import subprocess
 import sys
 from collections.abc import Mapping, Sequence
@@ -20,7 +21,10 @@ _PROPERTIES = b"application_properties.json"
 
 
 def module_of(functions: Sequence[Mapping[str, Any]], files: Sequence[str], interpreter: str) -> dict[str, Any]:
-    """What the command `pack` takes as a notebook, with the import path of each function. `interpreter` has pickled them."""
+    """What the command `pack` takes as a notebook, with the import path of each function. `interpreter` has pickled them.
+
+    `executable` names an interpreter that can load them if this one cannot.
+    """
     pickles = {f"function {function['name']!r}": bytes.fromhex(function["pickle"]) for function in functions}
     modules = ((name, content) for path in files for name, content in shipped.files(Path(path)) if name.endswith(".py"))
     if reader := next((name for name, content in [*pickles.items(), *modules] if _PROPERTIES in content), None):
@@ -32,7 +36,16 @@ def module_of(functions: Sequence[Mapping[str, Any]], files: Sequence[str], inte
         for function, content in zip(functions, pickles.values(), strict=True)
     }
     source = f"__import__('importlib').import_module({__name__!r}).load_functions(globals(), {minor}, {entries!r})\n"
-    return {"source": source, "files": [], "import_paths": [f"{MODULE}.{variable}" for variable in entries]}
+    return {"source": source, "files": [], "import_paths": [f"{MODULE}.{variable}" for variable in entries], "executable": _executable_for(minor)}
+
+
+def _executable_for(minor: int) -> str | None:
+    """A name instead of a path, because each task manager looks it up."""
+    name = f"python3.{minor}"
+    if minor == sys.version_info.minor or not shutil.which(name):
+        return None
+    probe = subprocess.run([name, "-c", "import weir.worker.main"], capture_output=True, check=False, stdin=subprocess.DEVNULL)
+    return name if probe.returncode == 0 else None
 
 
 def load_functions(namespace: dict[str, Any], minor: int, entries: Mapping[str, Mapping[str, Any]]) -> None:
@@ -40,7 +53,7 @@ def load_functions(namespace: dict[str, Any], minor: int, entries: Mapping[str, 
     if minor != sys.version_info.minor:
         raise FunctionError(
             f"the program runs on Python 3.{minor}, but {sys.executable} is Python 3.{sys.version_info.minor}; "
-            "set 'python.executable' to an interpreter that suits PyFlink and has Weir's wheel"
+            f"install Weir's wheel for a python3.{minor} on the PATH, and deploy again; if 'python.executable' is set, it must name such an interpreter"
         )
     provide_pyflink()
     functions = {variable: _define(entry) for variable, entry in entries.items()}

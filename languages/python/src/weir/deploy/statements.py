@@ -70,7 +70,9 @@ def parse(source: str) -> tuple[str, list[ast.stmt]]:
 def parts(source: str, node: ast.stmt) -> list[tuple[ast.stmt, str]]:
     """A statement with its text. `import a, b` is split, because task managers may lack a library that no function needs."""
     if isinstance(node, ast.Import):
-        imports = [ast.copy_location(ast.Import([alias]), node) for alias in node.names]
+        imports = [copy.copy(node) for _ in node.names]
+        for single, alias in zip(imports, node.names, strict=True):
+            single.names = [alias]
         return [(single, ast.unparse(single)) for single in imports]
     decorators = source.split("\n")[first_line(node) - 1 : node.lineno - 1]
     return [(node, "\n".join([*decorators, ast.get_source_segment(source, node) or ""]))]
@@ -79,7 +81,7 @@ def parts(source: str, node: ast.stmt) -> list[tuple[ast.stmt, str]]:
 def analyze(cell: int, node: ast.stmt, text: str) -> Statement:
     """Raises SyntaxError."""
     statement = Statement(cell, node, text)
-    table = symtable.symtable(ast.unparse(_Generators().visit(copy.deepcopy(node))), "cell", "exec")
+    table = symbols(node)
     for symbol in table.get_symbols():
         if symbol.is_assigned() or symbol.is_imported():
             statement.binds.add(symbol.get_name())
@@ -94,14 +96,30 @@ def analyze(cell: int, node: ast.stmt, text: str) -> Statement:
     return statement
 
 
-class _Generators(ast.NodeTransformer):
-    """Since Python 3.12, symtable lists the variables of a comprehension in the enclosing scope, but not those of a generator."""
+def symbols(node: ast.stmt) -> symtable.SymbolTable:
+    """The scopes of a top-level statement. Raises SyntaxError."""
+    return symtable.symtable(ast.unparse(_PlainScopes().visit(copy.deepcopy(node))), "cell", "exec")
+
+
+class _PlainScopes(ast.NodeTransformer):
+    """Makes symtable answer alike in every version of Python.
+
+    Since 3.12, it lists the variables of a comprehension in the enclosing scope, but not those of a generator.
+    Since 3.14, it leaves out the annotations of local variables.
+    """
 
     def visit(self, node: ast.AST) -> ast.AST:
         self.generic_visit(node)
+        if isinstance(node, ast.AnnAssign):
+            return ast.If(node.annotation, [node], [])
         if isinstance(node, ast.DictComp):
-            return ast.GeneratorExp(ast.Tuple([node.key, node.value], ast.Load()), node.generators)
+            return ast.GeneratorExp(ast.Tuple(results_of(node), ast.Load()), node.generators)
         return ast.GeneratorExp(node.elt, node.generators) if isinstance(node, ast.ListComp | ast.SetComp) else node
+
+
+def results_of(node: ast.ListComp | ast.SetComp | ast.DictComp | ast.GeneratorExp) -> list[ast.expr]:
+    """What a comprehension evaluates for each item. `{**it for it in items}` has only a key."""
+    return [it for it in (node.key, node.value) if it] if isinstance(node, ast.DictComp) else [node.elt]
 
 
 def _nested_globals(table: symtable.SymbolTable) -> Iterator[symtable.Symbol]:

@@ -1,6 +1,7 @@
 """`@udf` and `@udtf`."""
 
 import inspect
+import sys
 from collections.abc import Callable
 from dataclasses import replace
 from typing import Any, Literal, TypedDict, overload
@@ -138,6 +139,11 @@ def define(
 
 def _signature(call: Callable[..., Any]) -> inspect.Signature:
     try:
+        if sys.version_info >= (3, 14):
+            from annotationlib import Format
+
+            # An annotation may name what only a type checker imports.
+            return inspect.signature(call, annotation_format=Format.FORWARDREF)
         return inspect.signature(call)
     except (TypeError, ValueError):
         # Some built-in functions have none.

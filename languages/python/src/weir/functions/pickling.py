@@ -1,10 +1,12 @@
 """cloudpickle with source lines, so that the traceback of a pickled function is readable on a worker."""
 
+import contextlib
 import io
 import linecache
-from collections.abc import Callable
+import sys
+from collections.abc import Callable, Iterator
 from pathlib import PurePath
-from types import CodeType
+from types import CodeType, FunctionType
 from typing import Any
 
 import cloudpickle
@@ -12,12 +14,30 @@ import cloudpickle
 
 class _Pickler(cloudpickle.CloudPickler):  # type: ignore[misc]
     def reducer_override(self, obj: Any) -> Any:
+        if isinstance(obj, FunctionType):
+            with _readable_annotations(obj):
+                return super().reducer_override(obj)
         if not isinstance(obj, CodeType):
             return super().reducer_override(obj)
         numbers = sorted({number for _, _, number in obj.co_lines() if number})
         lines = {number: linecache.getline(obj.co_filename, number) for number in numbers}
         # Without the directory, the same code gives the same pickle on every machine.
         return _restore_code, (*self.dispatch_table[CodeType](obj), PurePath(obj.co_filename).name, lines)
+
+
+@contextlib.contextmanager
+def _readable_annotations(function: FunctionType) -> Iterator[None]:
+    """cloudpickle evaluates annotations, but since Python 3.14 they may name what only a type checker imports. Those travel as text."""
+    with contextlib.ExitStack() as restore:
+        if sys.version_info >= (3, 14):
+            from annotationlib import Format, get_annotations
+
+            try:
+                get_annotations(function)
+            except (NameError, AttributeError, TypeError):
+                restore.callback(setattr, function, "__annotate__", function.__annotate__)
+                function.__annotations__ = get_annotations(function, format=Format.STRING)
+        yield
 
 
 def dumps(value: Any) -> bytes:

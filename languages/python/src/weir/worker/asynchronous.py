@@ -87,7 +87,7 @@ class AsyncServer:
             for index, arguments in rows:
                 try:
                     results[index] = await asyncio.wait_for(_invoke(call, arguments), call.function.timeout)
-                except asyncio.TimeoutError:
+                except TimeoutError:
                     raise _timed_out(call) from None
                 except asyncio.CancelledError:
                     # Nothing else would answer the batch if the function itself has raised this.

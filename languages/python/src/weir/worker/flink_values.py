@@ -8,7 +8,7 @@ import math
 import re
 from collections.abc import Callable
 from dataclasses import replace
-from datetime import datetime, time, timedelta, timezone, tzinfo
+from datetime import UTC, datetime, time, timedelta, timezone, tzinfo
 from decimal import Context, Decimal, InvalidOperation
 from functools import cache
 from numbers import Integral, Number
@@ -28,7 +28,7 @@ _OFFSET = re.compile(r"(?:GMT|UTC|UT)?([+-])(\d\d?):?(\d\d)?")
 def _session_zone(name: str) -> tzinfo:
     if found := _OFFSET.fullmatch(name):
         return timezone(timedelta(hours=int(found[2]), minutes=int(found[3] or 0)) * int(f"{found[1]}1"))
-    return timezone.utc if name in ("UTC", "Z", "default") else ZoneInfo(name)
+    return UTC if name in ("UTC", "Z", "default") else ZoneInfo(name)
 
 
 def unchecked(sql: SqlType) -> SqlType:
@@ -148,7 +148,7 @@ def _timestamp(value: datetime, sql: SqlType, zone: str) -> datetime:
     if digits == 3:
         result = result.replace(microsecond=value.microsecond // 1000 * 1000)
     if value.utcoffset() is None:
-        result = result.replace(tzinfo=timezone.utc if sql.name == "TIMESTAMP_LTZ" else None)
+        result = result.replace(tzinfo=UTC if sql.name == "TIMESTAMP_LTZ" else None)
     elif sql.name == "TIMESTAMP" and result.utcoffset() == result.astimezone(_session_zone(zone)).utcoffset():
         result = result.replace(tzinfo=None)
     nanosecond = getattr(value, "nanosecond", 0)

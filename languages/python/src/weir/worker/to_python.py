@@ -2,7 +2,7 @@
 
 from collections import Counter
 from collections.abc import Iterator
-from datetime import date, datetime, timedelta, timezone
+from datetime import UTC, date, datetime, timedelta
 from importlib.util import find_spec
 from itertools import pairwise, repeat
 from typing import Any, cast
@@ -14,7 +14,7 @@ from ..functions.values import NanoDatetime, Row, row_class
 from .columns import BINARIES, FLOATS, INTEGERS, MAPS, STRINGS, TIMESTAMPS, elements, entry_types, numbers, stored_digits
 from .variants import from_json
 
-EPOCHS = {"TIMESTAMP": datetime(1970, 1, 1), "TIMESTAMP_LTZ": datetime(1970, 1, 1, tzinfo=timezone.utc)}
+EPOCHS = {"TIMESTAMP": datetime(1970, 1, 1), "TIMESTAMP_LTZ": datetime(1970, 1, 1, tzinfo=UTC)}
 _HAS_NUMPY = find_spec("numpy") is not None
 _EPOCH_DAY = date(1970, 1, 1).toordinal()
 

@@ -7,7 +7,6 @@ import ast
 import hashlib
 import importlib.util
 import os
-import symtable
 from collections.abc import Iterator
 from dataclasses import dataclass
 from importlib.machinery import PathFinder
@@ -15,6 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from ...deploy import runtime
+from ...deploy.statements import symbols
 from .syntax import node_text
 
 _DEFINITIONS = (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef)
@@ -170,7 +170,7 @@ def _root(node: ast.AST) -> str | None:
 
 
 def _globals(statement: ast.stmt) -> Iterator[str]:
-    pending = [symtable.symtable(ast.unparse(statement), "statement", "exec")]
+    pending = [symbols(statement)]
     while pending:
         table = pending.pop()
         pending.extend(table.get_children())

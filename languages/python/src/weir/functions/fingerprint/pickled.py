@@ -24,6 +24,9 @@ from .syntax import digest, function_text
 _DEPTH_MAX = 100
 _PLAIN = (type(None), str, bytes, bytearray, numbers.Number, Decimal, range, dt.date, dt.time, dt.timedelta, uuid.UUID, PurePath)
 _METHODS = (FunctionType, staticmethod, classmethod, property)
+# What versions of Python after 3.11 add to a class.
+_LATER_MEMBERS = ("__annotate__", "__annotate_func__", "_hashable_values_", "_unhashable_values_map_")
+_GLOBAL_LOADS = ("LOAD_GLOBAL", "LOAD_NAME", "LOAD_FROM_DICT_OR_GLOBALS")
 
 
 def value_digest(value: object) -> str:
@@ -68,7 +71,10 @@ class _Walk:
             return
         yield function_text(function.__code__)
         instructions = list(_instructions(function.__code__))
-        names = sorted({it.argval for it in instructions if it.opname in ("LOAD_GLOBAL", "LOAD_NAME")} - {"__file__", "__name__"})
+        loaded = {it.argval for it in instructions if it.opname in _GLOBAL_LOADS}
+        # Before Python 3.14, the body of a class with annotations loads this name.
+        loaded |= {"__annotations__" for it in instructions if (it.opname, it.argval) == ("STORE_NAME", "__annotate_func__")}
+        names = sorted(loaded - {"__file__", "__name__"})
         attributes = sorted({it.argval for it in instructions if it.opname in ("LOAD_ATTR", "LOAD_METHOD")})
         captured = [function.__globals__.get(name) for name in names] + [_content(cell) for cell in function.__closure__ or ()]
         for value in [function.__defaults__, function.__kwdefaults__, *captured]:
@@ -80,9 +86,17 @@ class _Walk:
         if not _is_own(cls.__module__):
             yield cls.__qualname__
             return
-        members = {name: it for name, it in vars(cls).items() if isinstance(it, _METHODS) or not name.startswith(("__", "_abc_"))}
+        members = {name: _unwrapped(it) for name, it in vars(cls).items() if name not in _LATER_MEMBERS}
+        members = {name: it for name, it in members.items() if isinstance(it, _METHODS) or not name.startswith(("__", "_abc_"))}
         yield self.digest({name: it for name, it in members.items() if not (name.startswith("__") and _is_generated(it))})
         yield self.digest(cls.__bases__)
+
+
+def _unwrapped(member: object) -> object:
+    """The methods that enums and protocols get are plain functions in Python 3.11."""
+    if isinstance(member, staticmethod | classmethod) and getattr(member.__func__, "__module__", None) in ("enum", "typing"):
+        return member.__func__
+    return member
 
 
 def _is_generated(member: object) -> bool:

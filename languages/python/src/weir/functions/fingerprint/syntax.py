@@ -23,7 +23,7 @@ def node_text(root: ast.AST) -> str:
         if isinstance(item, ast.Constant):
             words.append(ascii(hex(item.value) if type(item.value) is int else (item.value,)))
         elif isinstance(item, ast.AST):
-            fields = [(name, value) for name, value in ast.iter_fields(item) if name not in _IGNORED_FIELDS and value not in (None, [])]
+            fields = [(name, value) for name, value in ast.iter_fields(item) if name not in _IGNORED_FIELDS and not _is_empty(name, value)]
             words.append(f"{type(item).__name__}({','.join(name for name, _ in fields)})")
             pending.extend(value for _, value in fields)
         elif isinstance(item, list):
@@ -33,6 +33,10 @@ def node_text(root: ast.AST) -> str:
         else:
             words.append(str(item))
     return " ".join(words)
+
+
+def _is_empty(field: str, value: object) -> bool:
+    return value in (None, []) or (field, value) == ("is_lazy", 0)
 
 
 def function_text(code: CodeType) -> str:
