@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs Helm if it is missing, and prints the binary's path. It comes from conda-forge if
 # micromamba is available, and is compiled otherwise (about 2.5 minutes on 2 cores).
-# Env: WEIR_CACHE, HELM_VERSION (v4.2.0).
+# Env: WEIR_CACHE, HELM_VERSION (v4.2.0; a release without a conda package would always be compiled).
 # shellcheck disable=SC2034 # NAME is for the messages of common.sh
 NAME=helm; . "$(dirname "$0")/common.sh"
 VERSION="${HELM_VERSION:-v4.2.0}"; DIR="$WEIR_CACHE/helm-$VERSION"
