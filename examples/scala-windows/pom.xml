@@ -28,7 +28,7 @@
     <dependency>
       <groupId>org.scala-lang</groupId>
       <artifactId>scala-library</artifactId>
-      <version>2.13.16</version>
+      <version>2.13.18</version>
     </dependency>
   </dependencies>
 
@@ -38,7 +38,7 @@
       <plugin>
         <groupId>net.alchim31.maven</groupId>
         <artifactId>scala-maven-plugin</artifactId>
-        <version>4.9.2</version>
+        <version>4.10.3</version>
         <configuration>
           <!-- Incremental compilation would first build a compiler bridge. -->
           <recompileMode>all</recompileMode>
@@ -56,7 +56,7 @@
       </plugin>
       <plugin>
         <artifactId>maven-shade-plugin</artifactId>
-        <version>3.6.0</version>
+        <version>3.6.2</version>
         <executions>
           <execution>
             <phase>package</phase>

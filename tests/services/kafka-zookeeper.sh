@@ -4,8 +4,8 @@
 NAME=kafka-zookeeper; . "$(dirname "$0")/common.sh"
 PORT="${KAFKA_PORT:-9092}"; ZPORT="${ZOOKEEPER_PORT:-$((PORT + 1))}"
 VERSION="${KAFKA_VERSION:-2.8.2}"; DIR="$WEIR_CACHE/kafka-$VERSION"
-# The ZooKeeper client that Kafka 2.3 and older depend on cannot connect on Java 17.
-svc_install() { need javac "a JDK 17 or newer"
+# The ZooKeeper client that Kafka 2.3 and older depend on cannot connect on Java 14 and later.
+svc_install() { need javac "a JDK"
   once "$DIR" maven_jars "org.apache.kafka:kafka_2.12:$VERSION org.apache.zookeeper:zookeeper:3.5.9"; }
 svc_run() {
   cat > "$DATA/server.properties" <<P

@@ -7,8 +7,8 @@
 
   <properties>
     <flink.version>1.20.3</flink.version>
-    <kafka.connector.version>3.3.0-1.20</kafka.connector.version>
-    <maven.compiler.release>17</maven.compiler.release>
+    <kafka.connector.version>3.4.0-1.20</kafka.connector.version>
+    <maven.compiler.release>25</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
   </properties>
 
@@ -22,7 +22,7 @@
         </property>
       </activation>
       <properties>
-        <kafka.connector.version>4.0.1-2.0</kafka.connector.version>
+        <kafka.connector.version>5.0.0-2.2</kafka.connector.version>
       </properties>
     </profile>
   </profiles>
@@ -57,11 +57,11 @@
     <plugins>
       <plugin>
         <artifactId>maven-compiler-plugin</artifactId>
-        <version>3.13.0</version>
+        <version>3.16.0</version>
       </plugin>
       <plugin>
         <artifactId>maven-shade-plugin</artifactId>
-        <version>3.6.0</version>
+        <version>3.6.2</version>
         <executions>
           <execution>
             <phase>package</phase>

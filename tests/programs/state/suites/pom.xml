@@ -41,15 +41,16 @@
         </exclusion>
       </exclusions>
     </dependency>
+    <!-- Flink's test classes are built for JUnit 5. -->
     <dependency>
       <groupId>org.junit.jupiter</groupId>
       <artifactId>junit-jupiter</artifactId>
-      <version>5.11.4</version>
+      <version>5.14.5</version>
     </dependency>
     <dependency>
       <groupId>org.junit.platform</groupId>
       <artifactId>junit-platform-launcher</artifactId>
-      <version>1.11.4</version>
+      <version>1.14.5</version>
     </dependency>
     <dependency>
       <groupId>junit</groupId>
@@ -59,12 +60,12 @@
     <dependency>
       <groupId>org.assertj</groupId>
       <artifactId>assertj-core</artifactId>
-      <version>3.27.3</version>
+      <version>3.27.7</version>
     </dependency>
     <dependency>
       <groupId>org.mockito</groupId>
       <artifactId>mockito-core</artifactId>
-      <version>5.19.0</version>
+      <version>5.25.0</version>
     </dependency>
   </dependencies>
 </project>

@@ -33,7 +33,7 @@ public final class SlowNumbers {
   private static long write(String directory, long number)
       throws IOException, InterruptedException {
     Thread.sleep(2);
-    String thread = ProcessHandle.current().pid() + "-" + Thread.currentThread().getId();
+    String thread = ProcessHandle.current().pid() + "-" + Thread.currentThread().threadId();
     Files.writeString(
         Path.of(directory, thread),
         number + "\n",
