@@ -76,28 +76,30 @@ RUN python3.11 -m venv /opt/weir/python3.11 \
 # On some architectures, pip compiles dependencies of PyFlink, which needs a JDK and a C compiler.
 FROM system AS flink-libraries
 RUN apt-get update \
- && apt-get install -y --no-install-recommends build-essential openjdk-17-jdk-headless python3-dev python3-venv \
+ && apt-get install -y --no-install-recommends build-essential python3-dev python3-venv \
  && rm -rf /var/lib/apt/lists/*
+COPY --from=eclipse-temurin:25-jdk /opt/java/openjdk /opt/java/openjdk
+ENV JAVA_HOME=/opt/java/openjdk WEIR_JAVA__LIBRARY_DIR=/opt/weir/flink
 COPY --from=build /src/bin/weir /usr/local/bin/weir
 # The arguments of `weir flink install`. For a smaller image, pass for example "1.20".
 ARG FLINK_INSTALL=--python
 # For example "postgres-cdc,iceberg". They add Flink 1.20.
 ARG FLINK_CONNECTORS=
-RUN JAVA_HOME=/usr/lib/jvm/java-17-openjdk-$(dpkg --print-architecture) WEIR_JAVA__LIBRARY_DIR=/opt/weir/flink \
-    weir flink install $FLINK_INSTALL \
- && if [ -n "$FLINK_CONNECTORS" ]; then WEIR_JAVA__LIBRARY_DIR=/opt/weir/flink weir flink install --connector "$FLINK_CONNECTORS"; fi \
+RUN weir flink install $FLINK_INSTALL \
+ && if [ -n "$FLINK_CONNECTORS" ]; then weir flink install --connector "$FLINK_CONNECTORS"; fi \
  && chmod -R a+rX /opt/weir
 
 FROM system AS flink
 # libpython3.11: PyFlink's thread mode embeds the interpreter.
 RUN apt-get update \
- && apt-get install -y --no-install-recommends libpython3.11 python3.11 openjdk-17-jre-headless \
+ && apt-get install -y --no-install-recommends libpython3.11 python3.11 \
  && rm -rf /var/lib/apt/lists/*
+COPY --from=eclipse-temurin:25-jre /opt/java/openjdk /opt/java/openjdk
 COPY --from=python-packages /opt/weir/python /opt/weir/python
 COPY --from=pyflink-packages /opt/weir/python3.11 /opt/weir/python3.11
 COPY --from=flink-libraries /opt/weir/flink /opt/weir/flink
 COPY --from=build /src/bin/weir /usr/local/bin/weir
-ENV WEIR_JAVA__LIBRARY_DIR=/opt/weir/flink PATH=/opt/weir/python/bin:/opt/weir/python3.11/bin:$PATH
+ENV WEIR_JAVA__LIBRARY_DIR=/opt/weir/flink PATH=/opt/weir/python/bin:/opt/weir/python3.11/bin:/opt/java/openjdk/bin:$PATH
 USER 10001:10001
 
 # The last stage is the default target.

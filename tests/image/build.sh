@@ -25,6 +25,16 @@ if ! buildah inspect --type image "$base" >/dev/null 2>&1; then
   buildah commit --rm "$container" "$base"
 fi
 
+# This host's JDK takes the place of Temurin's images.
+if ! buildah inspect --type image eclipse-temurin:25-jre >/dev/null 2>&1; then
+  container=$(buildah from scratch)
+  root=$(buildah mount "$container")
+  mkdir -p "$root/opt/java"
+  rsync -aL --exclude src.zip --exclude jmods "${WEIR_IMAGE_JDK:?}/" "$root/opt/java/openjdk"
+  buildah commit --rm "$container" eclipse-temurin:25-jdk
+  buildah tag eclipse-temurin:25-{jdk,jre}
+fi
+
 build() { # IMAGE CONTEXT BINARY DOCKERFILE FLINK-INSTALL TARGET...
   local image=$1 context=$2 binary=$3 dockerfile=$4 flink=$5 stamp=$work/storage/inputs-$1 run_path inputs target
   rm -rf "${context:?}/lib" && mkdir -p "$context/lib"

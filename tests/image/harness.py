@@ -1,6 +1,7 @@
 """Each application writes 1, 2, 3 and so on to s3://out/NAME, so lost state shows as a gap or a repetition."""
 
 import json
+import os
 import zipfile
 
 from pods import eventually, mount_image, run
@@ -10,8 +11,9 @@ CODE = {"sql": "sequence.sql", "function": "function.sql", "jar": "sequence.jar"
 
 def build_jar(directory, main_class):
     libraries = mount_image("weir:flink").root.glob("opt/weir/flink/*/lib/*.jar")
-    run("javac", "--release", "25", "-proc:none", "-cp", ":".join(map(str, libraries)), "-d", directory / "classes", directory / f"{main_class}.java")
-    run("jar", "--create", "--file", directory / f"{main_class.lower()}.jar", "--main-class", main_class, "-C", directory / "classes", ".")
+    jdk = os.environ["WEIR_IMAGE_JDK"]
+    run(f"{jdk}/bin/javac", "-proc:none", "-cp", ":".join(map(str, libraries)), "-d", directory / "classes", directory / f"{main_class}.java")
+    run(f"{jdk}/bin/jar", "--create", "--file", directory / f"{main_class.lower()}.jar", "--main-class", main_class, "-C", directory / "classes", ".")
 
 
 def build_requirement(directory):
