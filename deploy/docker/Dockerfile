@@ -92,7 +92,7 @@ RUN weir flink install $FLINK_INSTALL \
 FROM system AS flink
 # libpython3.11: PyFlink's thread mode embeds the interpreter.
 RUN apt-get update \
- && apt-get install -y --no-install-recommends libpython3.11 python3.11 \
+ && apt-get install -y --no-install-recommends libpython3.11 python3 \
  && rm -rf /var/lib/apt/lists/*
 COPY --from=eclipse-temurin:25-jre /opt/java/openjdk /opt/java/openjdk
 COPY --from=python-packages /opt/weir/python /opt/weir/python
