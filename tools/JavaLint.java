@@ -16,6 +16,9 @@ import javax.tools.ToolProvider;
 final class JavaLint {
   private static final JavaCompiler JAVAC = ToolProvider.getSystemJavaCompiler();
 
+  /** Users may need Java 17, which Flink targets, for the libraries in their programs. */
+  private static final String HOST_RELEASE = "17";
+
   private JavaLint() {}
 
   public static void main(String[] array) throws IOException {
@@ -39,9 +42,11 @@ final class JavaLint {
     try (StandardJavaFileManager files = JAVAC.getStandardFileManager(null, null, null)) {
       for (String directory : directories) {
         List<Path> sources = sources(Path.of(directory), version);
-        Path classes = directory.equals(directories.get(0)) ? host : output.resolve("programs");
+        boolean isHost = directory.equals(directories.getFirst());
+        Path classes = isHost ? host : output.resolve("programs");
         Files.createDirectories(classes);
-        if (!sources.isEmpty() && !compile(files, sources, classPath, classes)) {
+        if (!sources.isEmpty()
+            && !compile(files, sources, isHost ? HOST_RELEASE : "25", classPath, classes)) {
           System.err.println(directory + " does not compile cleanly for Flink " + version);
           passed = false;
         }
@@ -51,9 +56,22 @@ final class JavaLint {
   }
 
   private static boolean compile(
-      StandardJavaFileManager files, List<Path> sources, String classPath, Path classes) {
+      StandardJavaFileManager files,
+      List<Path> sources,
+      String release,
+      String classPath,
+      Path classes) {
     List<String> options =
-        List.of("-Xlint:all", "-Werror", "-proc:none", "-cp", classPath, "-d", classes.toString());
+        List.of(
+            "--release",
+            release,
+            "-Xlint:all",
+            "-Werror",
+            "-proc:none",
+            "-cp",
+            classPath,
+            "-d",
+            classes.toString());
     return JAVAC
         .getTask(null, files, null, options, null, files.getJavaFileObjectsFromPaths(sources))
         .call();

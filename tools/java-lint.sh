@@ -4,7 +4,7 @@
 set -euo pipefail
 root=$(realpath "$(dirname "$0")/..")
 cache=${WEIR_CACHE:-$HOME/.cache/weir}/java-lint
-formatter=com.google.googlejavaformat:google-java-format:1.28.0:all-deps
+formatter=com.google.googlejavaformat:google-java-format:2.0.0:all-deps
 # These JVMs live for seconds.
 jvm=(-XX:TieredStopAtLevel=1 -XX:+UseSerialGC)
 
@@ -52,7 +52,7 @@ fi
 
 # Messages.java comes from the last development build. javac finds it on the class path.
 generated=
-for file in "${CARGO_TARGET_DIR:-${WEIR_CACHE:-$HOME/.cache/weir}/target}"/debug/build/weir-flink-*/out/weir/host/bridge/Messages.java; do
+for file in "${CARGO_TARGET_DIR:-${WEIR_CACHE:-$HOME/.cache/weir}/target}"/debug/build/weir-flink/*/out/weir/host/bridge/Messages.java; do
   [ "$generated" -nt "$file" ] || generated=$file
 done
 : "${generated:?is missing: Messages.java. Run tools/cargo.sh build --workspace}"

@@ -46,13 +46,12 @@ public class Mistakes {
 
   static void run(StreamExecutionEnvironment env, boolean exit) throws Exception {
     env.fromSequence(1, 1)
-        .map(
-            number -> {
-              if (exit) {
-                System.exit(0);
-              }
-              return number;
-            })
+        .map(number -> {
+          if (exit) {
+            System.exit(0);
+          }
+          return number;
+        })
         .print();
     env.execute();
   }

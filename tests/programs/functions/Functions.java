@@ -68,11 +68,10 @@ public final class Functions {
     @Override
     public TypeInference getTypeInference(DataTypeFactory types) {
       return TypeInference.newBuilder()
-          .outputTypeStrategy(
-              call -> {
-                var argument = call.getArgumentDataTypes().get(0).getLogicalType();
-                return Optional.of(DataTypes.DECIMAL(5, argument.isNullable() ? 3 : 1));
-              })
+          .outputTypeStrategy(call -> {
+            var argument = call.getArgumentDataTypes().get(0).getLogicalType();
+            return Optional.of(DataTypes.DECIMAL(5, argument.isNullable() ? 3 : 1));
+          })
           .build();
     }
   }

@@ -9,11 +9,10 @@ public class Legacy {
     StreamExecutionEnvironment env = StreamExecutionEnvironment.getExecutionEnvironment();
     env.setRestartStrategy(RestartStrategies.fixedDelayRestart(2, 0));
     env.fromSequence(1, 1)
-        .map(
-            number -> {
-              System.out.println("attempt");
-              return Launch.refuse(number);
-            })
+        .map(number -> {
+          System.out.println("attempt");
+          return Launch.refuse(number);
+        })
         .print();
     try {
       env.execute();

@@ -44,11 +44,10 @@ final class Edges {
             },
             Types.LONG)
         .rebalance()
-        .map(
-            number -> {
-              RECEIVED.countDown();
-              return number;
-            })
+        .map(number -> {
+          RECEIVED.countDown();
+          return number;
+        })
         .executeAndCollect(2)
         .toString();
   }

@@ -47,17 +47,16 @@ final class RestoreAfterEnd {
     StreamExecutionEnvironment env = restartingOnce().setRuntimeMode(RuntimeExecutionMode.BATCH);
     env.fromSequence(1, 10).transform("total", Types.STRING, new Total()).sinkTo(files(output));
     env.fromSequence(1, 1)
-        .filter(
-            number -> {
-              while (ENDED.get() == 0) {
-                Thread.sleep(10);
-              }
-              if (FAILED.compareAndSet(false, true)) {
-                Thread.sleep(500);
-                throw new IllegalStateException("planned failure");
-              }
-              return false;
-            })
+        .filter(number -> {
+          while (ENDED.get() == 0) {
+            Thread.sleep(10);
+          }
+          if (FAILED.compareAndSet(false, true)) {
+            Thread.sleep(500);
+            throw new IllegalStateException("planned failure");
+          }
+          return false;
+        })
         .print();
     env.execute("restart a batch job");
     return "failed=" + FAILED + " rows=" + rows(output);

@@ -44,12 +44,10 @@ public class AsyncTotals {
       int[] count = {0};
       numbers
           .asyncGet()
-          .thenCompose(
-              all ->
-                  all.onNext(
-                      number -> {
-                        count[0]++;
-                      }))
+          .thenCompose(all ->
+              all.onNext(number -> {
+                count[0]++;
+              }))
           .thenCompose(done -> total.asyncValue())
           .thenAccept(sum -> out.collect("total," + key + "," + count[0] + "," + sum));
     }

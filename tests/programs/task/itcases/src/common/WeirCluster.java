@@ -154,18 +154,17 @@ public class WeirCluster implements PipelineExecutorFactory, PipelineExecutorSer
   public CompletableFuture<JobResult> requestJobResult(JobID id) {
     JobClient job = JOBS.get(id);
     return job.getJobExecutionResult()
-        .handleAsync(
-            (result, thrown) -> {
-              ArchivedExecutionGraphBuilder graph = describe(id, job.getJobStatus().join());
-              if (thrown == null) {
-                graph.setSerializedUserAccumulators(serialize(result.getAllAccumulatorResults()));
-              } else {
-                Throwable failure = ExceptionUtils.stripCompletionException(thrown);
-                Throwable cause = failure.getCause() == null ? failure : failure.getCause();
-                graph.setFailureCause(new ErrorInfo(cause, System.currentTimeMillis()));
-              }
-              return JobResult.createFrom(graph.build());
-            });
+        .handleAsync((result, thrown) -> {
+          ArchivedExecutionGraphBuilder graph = describe(id, job.getJobStatus().join());
+          if (thrown == null) {
+            graph.setSerializedUserAccumulators(serialize(result.getAllAccumulatorResults()));
+          } else {
+            Throwable failure = ExceptionUtils.stripCompletionException(thrown);
+            Throwable cause = failure.getCause() == null ? failure : failure.getCause();
+            graph.setFailureCause(new ErrorInfo(cause, System.currentTimeMillis()));
+          }
+          return JobResult.createFrom(graph.build());
+        });
   }
 
   /** Has the job's state and accumulators, but no vertices. */

@@ -46,10 +46,9 @@ public final class FlatbufferHeaders implements IpcHeaders {
     int fields = fields(out, columns, isFirstUnsigned);
     int[] entries =
         metadata.entrySet().stream()
-            .mapToInt(
-                entry ->
-                    KeyValue.createKeyValue(
-                        out, string(out, entry.getKey()), string(out, entry.getValue())))
+            .mapToInt(entry ->
+                KeyValue.createKeyValue(
+                    out, string(out, entry.getKey()), string(out, entry.getValue())))
             .toArray();
     int custom = Schema.createCustomMetadataVector(out, entries);
     return message(

@@ -60,11 +60,10 @@ public final class SqlTypes {
           case ROW ->
               ((RowType) type)
                   .getFields().stream()
-                      .map(
-                          field ->
-                              EncodingUtils.escapeIdentifier(field.getName())
-                                  + " "
-                                  + text(field.getType()))
+                      .map(field ->
+                          EncodingUtils.escapeIdentifier(field.getName())
+                              + " "
+                              + text(field.getType()))
                       .collect(Collectors.joining(", ", "ROW<", ">"));
           default -> type.copy(true).asSummaryString();
         };
@@ -114,11 +113,9 @@ public final class SqlTypes {
   /** The columns of a batch. NOT NULL is left to the engine, which has settings for it. */
   static List<RowField> columns(RowType type, boolean withRowKind) {
     unsupported(type)
-        .ifPresent(
-            part -> {
-              throw new IllegalArgumentException(
-                  "the native engine does not have the type " + part);
-            });
+        .ifPresent(part -> {
+          throw new IllegalArgumentException("the native engine does not have the type " + part);
+        });
     List<RowField> columns = new ArrayList<>();
     for (RowField field : type.getFields()) {
       columns.add(new RowField(field.getName(), field.getType().copy(true)));

@@ -180,13 +180,12 @@ public abstract class WireMessage {
 
   final <T> void writeMap(int number, Type<T> type, Map<String, T> map) {
     fields.remove(number);
-    map.forEach(
-        (key, value) -> {
-          WireMessage entry = new MapEntry(EMPTY);
-          entry.write(1, STRING, key);
-          entry.write(2, type, value);
-          store(number, entry);
-        });
+    map.forEach((key, value) -> {
+      WireMessage entry = new MapEntry(EMPTY);
+      entry.write(1, STRING, key);
+      entry.write(2, type, value);
+      store(number, entry);
+    });
   }
 
   final <T> void append(int number, Type<T> type, T value) {

@@ -68,10 +68,9 @@ abstract class Catalog implements AutoCloseable {
           found.tables().stream()
               .filter(table::matches)
               .findAny()
-              .orElseThrow(
-                  () ->
-                      SourceSettings.lostRows(
-                          table.schema() + "." + table.table(), "dropped, detached or renamed"));
+              .orElseThrow(() ->
+                  SourceSettings.lostRows(
+                      table.schema() + "." + table.table(), "dropped, detached or renamed"));
       Partitions partitions = new Partitions(this, now, earlier.transaction());
       tables.set(
           found.tables().indexOf(now),

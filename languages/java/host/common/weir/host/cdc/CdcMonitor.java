@@ -29,12 +29,11 @@ public final class CdcMonitor {
 
   public CdcMonitor(Map<OperatorID, CdcSource> sources) {
     this.sources = sources;
-    sources.forEach(
-        (operator, source) -> {
-          if (source.readsChanges() && source.settings().needsEveryRow()) {
-            watches.put(operator, new TableWatch(source));
-          }
-        });
+    sources.forEach((operator, source) -> {
+      if (source.readsChanges() && source.settings().needsEveryRow()) {
+        watches.put(operator, new TableWatch(source));
+      }
+    });
   }
 
   /** By their operators. */

@@ -80,14 +80,13 @@ final class MysqlCatalog extends Catalog {
           "the server has no binary log. Start it with --log-bin. On Amazon RDS, turn automated"
               + " backups on.");
     }
-    REQUIRED.forEach(
-        (variable, value) -> {
-          if (!variables.getOrDefault(variable, value).equalsIgnoreCase(value)) {
-            throw new CdcException(
-                "%s is %s, so the changes cannot be read. Run `SET PERSIST %s = '%s'`.",
-                variable, variables.get(variable), variable, value);
-          }
-        });
+    REQUIRED.forEach((variable, value) -> {
+      if (!variables.getOrDefault(variable, value).equalsIgnoreCase(value)) {
+        throw new CdcException(
+            "%s is %s, so the changes cannot be read. Run `SET PERSIST %s = '%s'`.",
+            variable, variables.get(variable), variable, value);
+      }
+    });
   }
 
   /** The grants of the current user include those of its active roles. */
@@ -124,14 +123,11 @@ final class MysqlCatalog extends Catalog {
     List<String> warnings = new ArrayList<>();
     if (source.hasFlag("useLegacyJsonFormat")) {
       columns.stream()
-          .filter(
-              column ->
-                  column.get(1).equalsIgnoreCase("json")
-                      && settings.columns().contains(column.get(0)))
-          .map(
-              column ->
-                  "the snapshot and the changes spell the JSON of column '%s' differently; set 'use.legacy.json.format' = 'false'"
-                      .formatted(column.get(0)))
+          .filter(column ->
+              column.get(1).equalsIgnoreCase("json") && settings.columns().contains(column.get(0)))
+          .map(column ->
+              "the snapshot and the changes spell the JSON of column '%s' differently; set 'use.legacy.json.format' = 'false'"
+                  .formatted(column.get(0)))
           .forEach(warnings::add);
     }
     return warnings;
@@ -152,15 +148,13 @@ final class MysqlCatalog extends Catalog {
                 database,
                 table)
             .stream()
-            .filter(
-                key ->
-                    key.get(1).equals("CASCADE")
-                        || !settings.isTable()
-                        || settings.columns().contains(key.get(2)))
-            .map(
-                key ->
-                    "the binary log lacks the changes that foreign key '%s' cascades to %s.%s"
-                        .formatted(key.get(0), database, table))
+            .filter(key ->
+                key.get(1).equals("CASCADE")
+                    || !settings.isTable()
+                    || settings.columns().contains(key.get(2)))
+            .map(key ->
+                "the binary log lacks the changes that foreign key '%s' cascades to %s.%s"
+                    .formatted(key.get(0), database, table))
             .distinct()
             .toList();
     if (!problems.isEmpty() && settings.isTable()) {

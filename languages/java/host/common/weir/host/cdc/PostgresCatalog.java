@@ -154,15 +154,9 @@ final class PostgresCatalog extends Catalog {
 
   private List<Table> tables(String condition, String... parameters) throws SQLException {
     return rows(TABLES + condition, parameters).stream()
-        .map(
-            row ->
-                new Table(
-                    row.get(0),
-                    row.get(1),
-                    row.get(2),
-                    row.get(3),
-                    row.get(4).equals("p"),
-                    row.get(5)))
+        .map(row ->
+            new Table(
+                row.get(0), row.get(1), row.get(2), row.get(3), row.get(4).equals("p"), row.get(5)))
         .toList();
   }
 

@@ -99,16 +99,15 @@ public abstract class AbstractJobClient implements JobClient {
 
   final CompletableFuture<CoordinationResponse> coordinate(
       OperatorID operator, CoordinationRequest request) {
-    return async(
-        () -> {
-          try {
-            byte[] response = callJob(ProgramCalls.coordinationRequest(operator, request));
-            return ProgramCalls.coordinationResponse(response, userCode);
-          } catch (WeirException notRunning) {
-            // collect() retries after this exception without logging a warning.
-            throw new UnavailableDispatcherOperationException(notRunning.getMessage());
-          }
-        });
+    return async(() -> {
+      try {
+        byte[] response = callJob(ProgramCalls.coordinationRequest(operator, request));
+        return ProgramCalls.coordinationResponse(response, userCode);
+      } catch (WeirException notRunning) {
+        // collect() retries after this exception without logging a warning.
+        throw new UnavailableDispatcherOperationException(notRunning.getMessage());
+      }
+    });
   }
 
   private byte[] callJob(byte[] request) {
@@ -190,14 +189,13 @@ public abstract class AbstractJobClient implements JobClient {
 
   private static <T> CompletableFuture<T> async(Callable<T> call) {
     CompletableFuture<T> future = new CompletableFuture<>();
-    THREADS.execute(
-        () -> {
-          try {
-            future.complete(call.call());
-          } catch (Throwable failure) {
-            future.completeExceptionally(failure);
-          }
-        });
+    THREADS.execute(() -> {
+      try {
+        future.complete(call.call());
+      } catch (Throwable failure) {
+        future.completeExceptionally(failure);
+      }
+    });
     return future;
   }
 }

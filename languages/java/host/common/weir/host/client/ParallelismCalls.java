@@ -28,13 +28,11 @@ final class ParallelismCalls {
    */
   static void noteCaller(WeirEnvironment environment) {
     StackWalker.getInstance(StackWalker.Option.RETAIN_CLASS_REFERENCE)
-        .walk(
-            frames ->
-                frames
-                    .skip(2)
-                    .dropWhile(
-                        frame -> frame.getClassName().startsWith(FLINK + "streaming.api.scala."))
-                    .findFirst())
+        .walk(frames ->
+            frames
+                .skip(2)
+                .dropWhile(frame -> frame.getClassName().startsWith(FLINK + "streaming.api.scala."))
+                .findFirst())
         .map(StackWalker.StackFrame::getDeclaringClass)
         .filter(caller -> caller != WeirEnvironment.class && !caller.getName().startsWith(FLINK))
         .ifPresent(caller -> environment.parallelismCalls.users.add(caller));

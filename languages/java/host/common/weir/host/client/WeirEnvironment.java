@@ -209,14 +209,12 @@ public final class WeirEnvironment extends StreamContextEnvironment {
         roots.stream()
             .flatMap(root -> root.getTransitivePredecessors().stream())
             // Input formats, such as that of VALUES, end although they are marked as unbounded.
-            .filter(
-                it ->
-                    !(it instanceof LegacySourceTransformation<?> legacy
-                        && legacy.getOperatorFactory() instanceof InputFormatOperatorFactory))
-            .anyMatch(
-                it ->
-                    it instanceof WithBoundedness source
-                        && source.getBoundedness() != Boundedness.BOUNDED);
+            .filter(it ->
+                !(it instanceof LegacySourceTransformation<?> legacy
+                    && legacy.getOperatorFactory() instanceof InputFormatOperatorFactory))
+            .anyMatch(it ->
+                it instanceof WithBoundedness source
+                    && source.getBoundedness() != Boundedness.BOUNDED);
     lastGraphIsBounded = !unbounded;
     graph.getJobConfiguration().set(BOUNDED, lastGraphIsBounded);
   }

@@ -27,9 +27,8 @@ final class Overloads {
 
   private static List<Argument> notNullForPrimitives(Method method, List<Argument> given) {
     return IntStream.range(0, given.size())
-        .mapToObj(
-            index ->
-                isPrimitive(method, index) ? given.get(index).assumingNotNull() : given.get(index))
+        .mapToObj(index ->
+            isPrimitive(method, index) ? given.get(index).assumingNotNull() : given.get(index))
         .toList();
   }
 

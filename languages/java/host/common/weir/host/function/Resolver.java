@@ -199,11 +199,10 @@ public final class Resolver {
 
   private static void checkType(UserDefinedFunction function, String verb, LogicalType type) {
     SqlTypes.unsupported(type)
-        .ifPresent(
-            part -> {
-              String kind = part instanceof StructuredType ? "structured type " : "type ";
-              throw new NeedsFlink(function, verb + " the " + kind + part);
-            });
+        .ifPresent(part -> {
+          String kind = part instanceof StructuredType ? "structured type " : "type ";
+          throw new NeedsFlink(function, verb + " the " + kind + part);
+        });
   }
 
   private static void checkMethods(Signature signature, String name) throws NoSuchMethodException {

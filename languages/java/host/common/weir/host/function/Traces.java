@@ -25,9 +25,8 @@ public final class Traces {
   /** As {@link #explain}, but Flink's validation errors are reduced to their messages. */
   static String summarize(Throwable thrown) {
     return causes(thrown)
-            .map(
-                cause ->
-                    cause instanceof ValidationException ? cause.getMessage() : withFrames(cause))
+            .map(cause ->
+                cause instanceof ValidationException ? cause.getMessage() : withFrames(cause))
             .distinct()
             .collect(Collectors.joining("\n"))
         + advice(thrown);

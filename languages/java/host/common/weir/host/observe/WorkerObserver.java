@@ -32,14 +32,13 @@ public final class WorkerObserver {
     Thread.getAllStackTraces().values().stream()
         .flatMap(stack -> exitCallers(stack).stream())
         .findFirst()
-        .ifPresent(
-            callers ->
-                System.err.println(
-                    "\n"
-                        + JsonNodeFactory.instance
-                            .objectNode()
-                            .put("cause", "exit")
-                            .put("message", "the program called System.exit()" + callers)));
+        .ifPresent(callers ->
+            System.err.println(
+                "\n"
+                    + JsonNodeFactory.instance
+                        .objectNode()
+                        .put("cause", "exit")
+                        .put("message", "the program called System.exit()" + callers)));
   }
 
   private static Optional<String> exitCallers(StackTraceElement[] stack) {

@@ -192,16 +192,14 @@ final class Attempt implements Runnable {
     }
     answer
         .thenApply(FunctionUtils.uncheckedFunction(InstantiationUtil::serializeObject))
-        .whenComplete(
-            (bytes, cause) -> {
-              Response response = new Response().id(id);
-              if (cause == null) {
-                Reports.send(endpoint, new Report().response(response), bytes);
-              } else {
-                Reports.send(
-                    endpoint, new Report().response(response.error(Reports.summary(cause))));
-              }
-            });
+        .whenComplete((bytes, cause) -> {
+          Response response = new Response().id(id);
+          if (cause == null) {
+            Reports.send(endpoint, new Report().response(response), bytes);
+          } else {
+            Reports.send(endpoint, new Report().response(response.error(Reports.summary(cause))));
+          }
+        });
   }
 
   private List<byte[]> accumulators() {

@@ -120,14 +120,13 @@ final class CollectionCache {
 
   private CellRange unpack(byte[] key, int prefixLength) {
     CellRange range = cells.create(key, prefixLength, true);
-    packed.moveTo(
-        (item, flags) -> {
-          boolean isWritten = (flags & PackedEntry.UNWRITTEN) == 0;
-          cells.add(range, new Cell(state, item.key(), isWritten ? item.value() : null));
-          if ((flags & PackedEntry.CHANGED) != 0) {
-            cells.put(range, item.key(), item.value());
-          }
-        });
+    packed.moveTo((item, flags) -> {
+      boolean isWritten = (flags & PackedEntry.UNWRITTEN) == 0;
+      cells.add(range, new Cell(state, item.key(), isWritten ? item.value() : null));
+      if ((flags & PackedEntry.CHANGED) != 0) {
+        cells.put(range, item.key(), item.value());
+      }
+    });
     return range;
   }
 

@@ -47,10 +47,8 @@ final class StateTypes {
     collectFields(current, after);
     return before.keySet().stream()
         .filter(field -> after.containsKey(field) && !after.get(field).equals(before.get(field)))
-        .map(
-            it ->
-                " The field %s has changed from %s to %s."
-                    .formatted(it, before.get(it), after.get(it)))
+        .map(it ->
+            " The field %s has changed from %s to %s.".formatted(it, before.get(it), after.get(it)))
         .collect(Collectors.joining());
   }
 
@@ -62,13 +60,12 @@ final class StateTypes {
     } else if (snapshot instanceof PojoSerializerSnapshot<?>
         && data(snapshot, "getFieldSerializerSnapshots")
             instanceof LinkedOptionalMap<?, ?> fields) {
-      fields.forEach(
-          (fieldName, field, value) -> {
-            if (value instanceof TypeSerializerSnapshot<?> nested) {
-              types.put(name(snapshot) + "." + fieldName, name(nested));
-              collectFields(nested, types);
-            }
-          });
+      fields.forEach((fieldName, field, value) -> {
+        if (value instanceof TypeSerializerSnapshot<?> nested) {
+          types.put(name(snapshot) + "." + fieldName, name(nested));
+          collectFields(nested, types);
+        }
+      });
     }
   }
 

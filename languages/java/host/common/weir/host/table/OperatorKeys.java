@@ -40,11 +40,10 @@ final class OperatorKeys {
       }
     }
     Map<String, Integer> counts = new HashMap<>();
-    kinds.forEach(
-        (node, kind) -> {
-          int count = counts.merge(kind, 1, Integer::sum);
-          graph.setTransformationUID(node, count == 1 ? kind : kind + "-" + count);
-        });
+    kinds.forEach((node, kind) -> {
+      int count = counts.merge(kind, 1, Integer::sum);
+      graph.setTransformationUID(node, count == 1 ? kind : kind + "-" + count);
+    });
   }
 
   /** Whether it is one of the planner's stateless operators, which depend on the columns. */

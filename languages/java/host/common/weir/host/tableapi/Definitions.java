@@ -88,13 +88,12 @@ record Definitions(
     Map<ObjectIdentifier, CatalogFunction> all = permanent(tables.getCatalogManager(), "functions");
     all.putAll(field(FunctionCatalog.class, catalog, "tempCatalogFunctions"));
     Map<String, CatalogFunction> visible = new TreeMap<>();
-    all.forEach(
-        (name, function) -> {
-          if (name.getCatalogName().equals(tables.getCurrentCatalog())
-              && name.getDatabaseName().equals(tables.getCurrentDatabase())) {
-            visible.put(name.getObjectName(), function);
-          }
-        });
+    all.forEach((name, function) -> {
+      if (name.getCatalogName().equals(tables.getCurrentCatalog())
+          && name.getDatabaseName().equals(tables.getCurrentDatabase())) {
+        visible.put(name.getObjectName(), function);
+      }
+    });
     visible.putAll(field(FunctionCatalog.class, catalog, "tempSystemFunctions"));
     return visible;
   }
@@ -105,10 +104,9 @@ record Definitions(
     String name = catalogs.getBuiltInCatalogName();
     if (catalogs.getCatalog(name).orElse(null) instanceof GenericInMemoryCatalog catalog) {
       Map<ObjectPath, T> stored = field(GenericInMemoryCatalog.class, catalog, kind);
-      stored.forEach(
-          (path, value) ->
-              found.put(
-                  ObjectIdentifier.of(name, path.getDatabaseName(), path.getObjectName()), value));
+      stored.forEach((path, value) ->
+          found.put(
+              ObjectIdentifier.of(name, path.getDatabaseName(), path.getObjectName()), value));
     }
     return found;
   }

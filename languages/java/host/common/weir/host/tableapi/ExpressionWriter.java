@@ -127,9 +127,8 @@ final class ExpressionWriter {
     functions.useBuiltIn(((BuiltInFunctionDefinition) call.getFunctionDefinition()).getSqlName());
     return PLACEHOLDER
         .matcher(template)
-        .replaceAll(
-            match ->
-                Matcher.quoteReplacement(operand(arguments.get(Integer.parseInt(match.group(1))))));
+        .replaceAll(match ->
+            Matcher.quoteReplacement(operand(arguments.get(Integer.parseInt(match.group(1))))));
   }
 
   private String operand(ResolvedExpression expression) {
@@ -161,10 +160,9 @@ final class ExpressionWriter {
   private String field(ResolvedExpression row, ValueLiteralExpression key) {
     String name =
         key.getValueAs(String.class)
-            .orElseGet(
-                () ->
-                    LogicalTypeChecks.getFieldNames(type(row))
-                        .get(key.getValueAs(Integer.class).orElseThrow()));
+            .orElseGet(() ->
+                LogicalTypeChecks.getFieldNames(type(row))
+                    .get(key.getValueAs(Integer.class).orElseThrow()));
     return operand(row) + "." + Sql.name(name);
   }
 

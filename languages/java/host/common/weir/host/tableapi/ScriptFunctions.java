@@ -87,14 +87,13 @@ final class ScriptFunctions {
       }
     }
     Map<String, JavaCall> inJava = new HashMap<>();
-    byName.forEach(
-        (name, function) -> {
-          if (function instanceof Messages.PythonFunction python) {
-            job.addToPythonFunctions(python.name(name));
-          } else {
-            inJava.put(name, (JavaCall) function);
-          }
-        });
+    byName.forEach((name, function) -> {
+      if (function instanceof Messages.PythonFunction python) {
+        job.addToPythonFunctions(python.name(name));
+      } else {
+        inJava.put(name, (JavaCall) function);
+      }
+    });
     return job.functions(inJava);
   }
 

@@ -160,12 +160,11 @@ final class ScriptWriter {
       if (isNew(table, view.getExpandedQuery())) {
         SqlText text =
             SqlText.ofView(tables, identifier, view.getExpandedQuery())
-                .orElseThrow(
-                    () ->
-                        new NeedsFlink(
-                            "view '"
-                                + identifier.getObjectName()
-                                + "' was altered, or created before 'table.exec.planner' was set"));
+                .orElseThrow(() ->
+                    new NeedsFlink(
+                        "view '"
+                            + identifier.getObjectName()
+                            + "' was altered, or created before 'table.exec.planner' was set"));
         add(definitions, original(text));
       }
     } else if (origin instanceof DefaultCatalogTable || table.isPermanent()) {

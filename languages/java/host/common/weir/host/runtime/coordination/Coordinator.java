@@ -75,14 +75,13 @@ final class Coordinator implements OperatorCoordinator.Context {
   void checkpoint(long id) throws Exception {
     CompletableFuture<byte[]> snapshot = new CompletableFuture<>();
     // This runs on the thread that completes the snapshot, before that can send another event.
-    snapshot.whenComplete(
-        (state, cause) -> {
-          if (cause == null) {
-            sendMarkers(id, state);
-          } else {
-            Reports.decline(job.spec().endpoint(), id, cause);
-          }
-        });
+    snapshot.whenComplete((state, cause) -> {
+      if (cause == null) {
+        sendMarkers(id, state);
+      } else {
+        Reports.decline(job.spec().endpoint(), id, cause);
+      }
+    });
     flink.checkpointCoordinator(id, snapshot);
   }
 

@@ -74,27 +74,25 @@ public final class Master {
   }
 
   public void receive(Message.ToCoordinator message) {
-    execute(
-        () -> {
-          OperatorEvent event = message.event().deserializeValue(job.loader());
-          // Subtasks hold events back by themselves, so this acknowledgement has no use here.
-          if (!(event instanceof AcknowledgeCheckpointEvent)) {
-            coordinator(message.operator()).receive(message.subtask(), event);
-          }
-        });
+    execute(() -> {
+      OperatorEvent event = message.event().deserializeValue(job.loader());
+      // Subtasks hold events back by themselves, so this acknowledgement has no use here.
+      if (!(event instanceof AcknowledgeCheckpointEvent)) {
+        coordinator(message.operator()).receive(message.subtask(), event);
+      }
+    });
   }
 
   /** After a failure, the answer never comes: the failure itself is what the user should see. */
   public CompletableFuture<Object> answer(Query query) {
     CompletableFuture<Object> answer = new CompletableFuture<>();
-    execute(
-        () -> {
-          try {
-            FutureUtils.forward(evaluate(query).thenApply(Object.class::cast), answer);
-          } catch (Exception cause) {
-            answer.completeExceptionally(cause);
-          }
-        });
+    execute(() -> {
+      try {
+        FutureUtils.forward(evaluate(query).thenApply(Object.class::cast), answer);
+      } catch (Exception cause) {
+        answer.completeExceptionally(cause);
+      }
+    });
     return answer;
   }
 
@@ -188,12 +186,11 @@ public final class Master {
   }
 
   private void forEachCoordinator(ThrowingConsumer<Coordinator, Exception> action) {
-    execute(
-        () -> {
-          for (Coordinator coordinator : coordinators.values()) {
-            action.accept(coordinator);
-          }
-        });
+    execute(() -> {
+      for (Coordinator coordinator : coordinators.values()) {
+        action.accept(coordinator);
+      }
+    });
   }
 
   private void execute(RunnableWithException action) {

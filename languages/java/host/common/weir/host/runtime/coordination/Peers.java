@@ -59,12 +59,11 @@ public final class Peers {
   public void respond(int to, Message.Request request, CompletableFuture<?> answer) {
     answer
         .thenAccept(value -> send(to, new Message.Response(request.id(), value, null)))
-        .exceptionally(
-            cause -> {
-              Throwable failure = ExceptionUtils.stripCompletionException(cause);
-              send(to, new Message.Response(request.id(), null, new SerializedThrowable(failure)));
-              return null;
-            });
+        .exceptionally(cause -> {
+          Throwable failure = ExceptionUtils.stripCompletionException(cause);
+          send(to, new Message.Response(request.id(), null, new SerializedThrowable(failure)));
+          return null;
+        });
   }
 
   public void receive(Message.Response response) {

@@ -92,10 +92,9 @@ public final class Restore {
     return vertex.operators().stream()
         .filter(spec -> spec.id().equals(operator) && spec.restoredParallelism() > 0)
         .findAny()
-        .map(
-            spec ->
-                RestoredOperator.fromBlobs(
-                    spec.restoredParallelism(), subtask -> blob(operator, subtask)));
+        .map(spec ->
+            RestoredOperator.fromBlobs(
+                spec.restoredParallelism(), subtask -> blob(operator, subtask)));
   }
 
   /**
@@ -104,11 +103,10 @@ public final class Restore {
    */
   public boolean hasEnded(Vertex vertex, int subtask) {
     return vertex.operators().stream()
-        .allMatch(
-            operator ->
-                operator.restoredParallelism() == vertex.parallelism()
-                    ? operator.restoredFinished().contains(subtask)
-                    : hasEnded(operator));
+        .allMatch(operator ->
+            operator.restoredParallelism() == vertex.parallelism()
+                ? operator.restoredFinished().contains(subtask)
+                : hasEnded(operator));
   }
 
   /** Whether the head of the chain had ended in all subtasks. */

@@ -18,10 +18,9 @@ public record Vertex(
   public boolean commits(ClassLoader loader) {
     return new StreamConfig(plan.getConfiguration())
         .getTransitiveChainedTaskConfigsWithSelf(loader).values().stream()
-            .anyMatch(
-                config ->
-                    CommitterOperatorFactory.class.equals(
-                        config.getStreamOperatorFactoryClass(loader)));
+            .anyMatch(config ->
+                CommitterOperatorFactory.class.equals(
+                    config.getStreamOperatorFactoryClass(loader)));
   }
 
   /** Whether its head is a SourceFunction. */

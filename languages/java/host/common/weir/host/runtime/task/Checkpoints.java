@@ -138,12 +138,11 @@ final class Checkpoints {
     snapshotting = true;
     FutureUtils.forward(task.snapshot(checkpoint), ended);
     // If the snapshot throws, Flink fails the task.
-    ended.thenAccept(
-        done ->
-            task.flink()
-                .getEnvironment()
-                .getMainMailboxExecutor()
-                .execute(() -> resume(checkpoint, done), "Resume after a snapshot"));
+    ended.thenAccept(done ->
+        task.flink()
+            .getEnvironment()
+            .getMainMailboxExecutor()
+            .execute(() -> resume(checkpoint, done), "Resume after a snapshot"));
   }
 
   private void resume(Checkpoint checkpoint, boolean ended) throws Exception {

@@ -193,11 +193,10 @@ public final class Subtask {
     lastCompleted = checkpoint;
     task.flink().notifyCheckpointCompleteAsync(checkpoint);
     // This mail follows the notification, and never runs if that fails.
-    mail.post(
-        () -> {
-          report(new Report().committed(checkpoint));
-          context.closing().completed(task, checkpoint);
-        });
+    mail.post(() -> {
+      report(new Report().committed(checkpoint));
+      context.closing().completed(task, checkpoint);
+    });
   }
 
   private void abort(long checkpoint) throws Exception {

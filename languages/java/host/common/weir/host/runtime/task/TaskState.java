@@ -160,10 +160,9 @@ final class TaskState implements TaskStateManager {
     return restore
         .of(vertex, operator)
         .map(
-            FunctionUtils.uncheckedFunction(
-                restored ->
-                    restored.subtaskState(
-                        spec.index(), vertex.parallelism(), vertex.maxParallelism())));
+            FunctionUtils.uncheckedFunction(restored ->
+                restored.subtaskState(
+                    spec.index(), vertex.parallelism(), vertex.maxParallelism())));
   }
 
   @Override
