@@ -449,18 +449,12 @@ impl Config {
         config.check_profiles()?;
         for (key, value) in &config.job_defaults {
             check(key, value).map_err(|error| {
-                let place = place(job_default_source(&figment, key));
+                let place = place(figment.find_metadata(["job_defaults", key]));
                 ConfigError::Invalid(format!("job_defaults in {place}: {error}"))
             })?;
         }
         Ok(config)
     }
-}
-
-/// `Figment::find_metadata` would split the option's name at its dots.
-fn job_default_source<'a>(figment: &'a Figment, key: &str) -> Option<&'a figment::Metadata> {
-    let defaults = figment.find_value("job_defaults").ok()?;
-    figment.get_metadata(defaults.as_dict()?.get(key)?.tag())
 }
 
 /// Where a value came from: a file's path, the environment or `--conf`.
@@ -480,7 +474,7 @@ fn describe(error: &figment::Error) -> String {
 }
 
 fn describe_one(error: figment::Error) -> String {
-    let place = place(error.metadata.as_ref());
+    let place = place(error.origins().first().map(|origin| &*origin.metadata));
     let key = error.path.join(".");
     let figment::error::Kind::UnknownField(name, known) = &error.kind else {
         return match key.is_empty() {

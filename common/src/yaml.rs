@@ -83,7 +83,7 @@ pub fn from_str<T: DeserializeOwned>(text: &str) -> Result<T, Mistake> {
     let options = serde_saphyr::options! {
         strict_booleans: true,
         leading_zero_numbers_as_strings: true,
-        underscored_numbers_as_strings: true,
+        allow_numeric_underscores: false,
         null_as_string: true,
         reject_unsupported_tags: true,
         merge_keys: MergeKeyPolicy::AsOrdinary,

@@ -408,7 +408,7 @@ pub struct DeleteArgs {
 
 #[cfg(test)]
 mod tests {
-    use clap::{Args as _, FromArgMatches as _};
+    use clap::FromArgMatches as _;
 
     use super::*;
 

@@ -148,21 +148,26 @@ pub fn parse(text: &str, lines_before: usize) -> Result<Node, Mistake> {
             .map_err(|error| Mistake::new(lines_before + error.marker().line(), error.info()))?;
         let line = lines_before + span.start.line();
         let (node, anchor) = match event {
-            Event::Scalar(.., Some(_))
-            | Event::SequenceStart(.., Some(_))
-            | Event::MappingStart(.., Some(_)) => return Err(Mistake::new(line, super::TAGGED)),
-            Event::Scalar(text, style, anchor, None) => {
-                let is_null = matches!(
-                    (style, &*text),
-                    (ScalarStyle::Plain, "" | "~" | "null" | "Null" | "NULL")
-                );
-                let mut node = Node::scalar(line, (!is_null).then_some(&*text));
-                node.is_quoted = !matches!(style, ScalarStyle::Plain);
-                (node, anchor)
+            Event::Scalar { tag: Some(_), .. }
+            | Event::SequenceStart { tag: Some(_), .. }
+            | Event::MappingStart { tag: Some(_), .. } => {
+                return Err(Mistake::new(line, super::TAGGED));
             }
-            Event::Alias(anchor) => {
+            Event::Scalar {
+                value,
+                style,
+                anchor_id,
+                ..
+            } => {
+                let is_plain = matches!(style, ScalarStyle::Plain { .. });
+                let is_null = is_plain && matches!(&*value, "" | "~" | "null" | "Null" | "NULL");
+                let mut node = Node::scalar(line, (!is_null).then_some(&*value));
+                node.is_quoted = !is_plain;
+                (node, anchor_id)
+            }
+            Event::Alias { anchor_id, .. } => {
                 let recursive = || Mistake::new(line, "a value cannot contain itself");
-                let node = anchors.get(&anchor).cloned().ok_or_else(recursive)?;
+                let node = anchors.get(&anchor_id).cloned().ok_or_else(recursive)?;
                 aliased_bytes += node.bytes;
                 if aliased_bytes > ALIASED_BYTES_MAX {
                     return Err(Mistake::new(
@@ -172,20 +177,20 @@ pub fn parse(text: &str, lines_before: usize) -> Result<Node, Mistake> {
                 }
                 (node, 0)
             }
-            Event::SequenceStart(_, anchor, _) | Event::MappingStart(_, anchor, _) => {
+            Event::SequenceStart { anchor_id, .. } | Event::MappingStart { anchor_id, .. } => {
                 open.push(Open {
                     line,
-                    anchor,
+                    anchor: anchor_id,
                     children: Vec::new(),
                 });
                 continue;
             }
-            Event::SequenceEnd => {
+            Event::SequenceEnd { .. } => {
                 let list = open.pop().unwrap_or_default();
                 let value = Value::List(list.children.as_slice().into());
                 (Node::parent(list.line, value, &list.children)?, list.anchor)
             }
-            Event::MappingEnd => {
+            Event::MappingEnd { .. } => {
                 let mapping = open.pop().unwrap_or_default();
                 (
                     Node::mapping(mapping.line, &mapping.children)?,

@@ -171,7 +171,7 @@ pub(crate) fn arrow_field(field: &NestedField) -> Option<Field> {
         Type::Variant(_) => return None,
     };
     let id = (PARQUET_FIELD_ID_META_KEY.to_owned(), field.id.to_string());
-    Some(Field::new(&field.name, data_type, !field.required).with_metadata([id].into()))
+    Some(Field::new(&field.name, data_type, !field.required).with_metadata([id]))
 }
 
 fn arrow_type(primitive: &PrimitiveType) -> Option<DataType> {

@@ -352,7 +352,7 @@ fn a_record_with_a_bad_key_or_value_is_skipped_once() {
 #[test]
 fn a_failed_batch_leaves_the_held_records_unchanged() {
     let topic = Field::new("topic", DataType::Utf8, true)
-        .with_metadata([(METADATA_KEY.to_owned(), "topic".to_owned())].into());
+        .with_metadata([(METADATA_KEY.to_owned(), "topic".to_owned())]);
     let schema = Arc::new(Schema::new(vec![
         Field::new("id", DataType::Int32, true),
         topic,

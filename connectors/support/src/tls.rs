@@ -25,6 +25,7 @@ pub fn client(trusted: Option<&str>, checks_host: bool) -> Result<ClientConfig> 
     let Some(trusted) = trusted else {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+        #[expect(deprecated, reason = "ring is the only provider in the binary")]
         let provider = Arc::new(ring::default_provider());
         let verifier = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider);
         let verifier = verifier.build().map_err(|error| unusable(&error))?;
@@ -46,6 +47,7 @@ pub fn unverified_client() -> Result<ClientConfig> {
 }
 
 fn config(trust: Trust) -> Result<ClientConfig> {
+    #[expect(deprecated, reason = "ring is the only provider in the binary")]
     let provider = Arc::new(ring::default_provider());
     let algorithms = provider.signature_verification_algorithms;
     let builder = ClientConfig::builder_with_provider(provider)

@@ -44,7 +44,7 @@ mod tests {
     #[test]
     fn a_schema_survives_the_wire_with_its_metadata() {
         let field = Field::new("a", DataType::Decimal128(23, 3), true)
-            .with_metadata([("weir.type".to_owned(), "DECIMAL(23, 3)".to_owned())].into());
+            .with_metadata([("weir.type".to_owned(), "DECIMAL(23, 3)".to_owned())]);
         let schema = Schema::new(vec![field, Field::new("b", DataType::Utf8, false)]);
         assert_eq!(*decode_schema(&encode_schema(&schema)).unwrap(), schema);
         assert!(decode_schema(b"nonsense").is_err());

@@ -267,7 +267,7 @@ impl LogicalField {
         if exact || !(simple || is_multiset) {
             return field;
         }
-        field.with_metadata([(TYPE_KEY.to_owned(), self.logical_type.to_string())].into())
+        field.with_metadata([(TYPE_KEY.to_owned(), self.logical_type.to_string())])
     }
 
     /// From an Arrow field; see [`LogicalType::from_field`].

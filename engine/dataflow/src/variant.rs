@@ -19,7 +19,7 @@ use crate::types::TYPE_KEY;
 /// The metadata distinguishes it from every ROW that SQL can declare. This is part of the formats of state and job graphs.
 static FIELDS: LazyLock<Fields> = LazyLock::new(|| {
     let metadata = [(TYPE_KEY.to_owned(), "VARIANT".to_owned())];
-    vec![Field::new("json", DataType::Utf8, true).with_metadata(metadata.into())].into()
+    vec![Field::new("json", DataType::Utf8, true).with_metadata(metadata)].into()
 });
 
 /// The Arrow type of VARIANT.
@@ -156,7 +156,7 @@ mod tests {
             (&[0, 5, 5][..], &b"\x01\x03[1]"[..])
         );
         let stored = Field::new("json", DataType::Utf8, true)
-            .with_metadata([("weir.type".to_owned(), "VARIANT".to_owned())].into());
+            .with_metadata([("weir.type".to_owned(), "VARIANT".to_owned())]);
         assert!(is_variant(&DataType::Struct(vec![stored].into())));
     }
 

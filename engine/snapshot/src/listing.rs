@@ -19,11 +19,12 @@ pub(crate) fn walk(root: &Path, directory: &Path, max_depth: usize) -> io::Resul
         .max_depth(max_depth)
         .follow_links(true);
     for entry in entries {
-        let described = entry.and_then(|entry| Ok((entry.metadata()?, entry)));
+        let entry = entry.map_err(io::Error::from);
+        let described = entry.and_then(|entry| Ok((fs::metadata(entry.path())?, entry)));
         let (metadata, entry) = match described {
             Ok(described) => described,
-            Err(error) if error.io_error().is_some_and(is_missing) => continue,
-            Err(error) => return Err(error.into()),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+            Err(error) => return Err(error),
         };
         if metadata.is_dir() && entry.depth() == max_depth {
             level.folders.push(relative(root, entry.path())? + "/");
@@ -33,10 +34,6 @@ pub(crate) fn walk(root: &Path, directory: &Path, max_depth: usize) -> io::Resul
         }
     }
     Ok(level)
-}
-
-fn is_missing(error: &io::Error) -> bool {
-    error.kind() == io::ErrorKind::NotFound
 }
 
 fn relative(root: &Path, path: &Path) -> io::Result<String> {

@@ -205,7 +205,7 @@ fn readable(encoded: &Value) -> Option<Value> {
         column.insert("name".to_owned(), field.name().as_str().into());
         column.insert("type".to_owned(), logical.to_string().into());
         let more = field.metadata().iter();
-        for (key, value) in more.filter(|(key, _)| !plain.metadata().contains_key(*key)) {
+        for (key, value) in more.filter(|(key, _)| !plain.metadata().contains_key(key)) {
             column.insert(key.clone(), value.as_str().into());
         }
         Some(Value::Object(column))

@@ -10,8 +10,8 @@
 use std::ops::ControlFlow;
 
 use sqlparser::ast::{
-    Expr, ObjectName, Query, Select, Statement, TableFactor, ValueWithSpan, Visit, VisitMut,
-    Visitor, VisitorMut,
+    Expr, GroupByExpr, Ident, ObjectName, OrderBy, OrderByExpr, Query, Select, Statement,
+    TableFactor, ValueWithSpan, Visit, VisitMut, Visitor, VisitorMut,
 };
 
 /// Calls the visitor for each part of `node`.
@@ -163,6 +163,10 @@ macro_rules! forward_hooks {
 
 forward_hooks! {
     Query: pre_visit_query post_visit_query;
+    GroupByExpr: pre_visit_group_by post_visit_group_by;
+    OrderBy: pre_visit_order_by post_visit_order_by;
+    OrderByExpr: pre_visit_order_by_expr post_visit_order_by_expr;
+    Ident: pre_visit_ident post_visit_ident;
     Select: pre_visit_select post_visit_select;
     ObjectName: pre_visit_relation post_visit_relation;
     TableFactor: pre_visit_table_factor post_visit_table_factor;

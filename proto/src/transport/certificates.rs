@@ -167,6 +167,7 @@ impl Files {
             return Err(invalid(&self.ca, &"expected a valid CA certificate"));
         }
         let roots = Arc::new(roots);
+        #[expect(deprecated, reason = "ring is the only provider in the binary")]
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let client = ClientConfig::builder_with_provider(Arc::clone(&provider))
             .with_safe_default_protocol_versions()

@@ -46,7 +46,7 @@ pub fn read(
     let mut metadata = described.metadata.into_iter();
     if let Some((key, time)) = metadata.find(|(key, _)| TIME_KEYS.contains(&key.as_str())) {
         let field = LogicalField::nullable(time).to_field("written");
-        let field = field.with_metadata([(METADATA_KEY.to_owned(), key)].into());
+        let field = field.with_metadata([(METADATA_KEY.to_owned(), key)]);
         let mut fields = columns.fields().to_vec();
         fields.push(field.into());
         source.read_schema = encode_schema(&Schema::new(fields));

@@ -105,10 +105,7 @@ pub fn add_record_times(
         if let Some((key, time)) = all.metadata.into_iter().find(|(key, _)| is_time(key)) {
             let time = Field::new(RECORD_TIME_COLUMN, time.to_arrow(), true);
             let mut fields = decode_schema(&source.read_schema)?.fields().to_vec();
-            fields.push(
-                time.with_metadata([(METADATA_KEY.to_owned(), key)].into())
-                    .into(),
-            );
+            fields.push(time.with_metadata([(METADATA_KEY.to_owned(), key)]).into());
             source.read_schema = encode_schema(&Schema::new(fields));
         }
     }

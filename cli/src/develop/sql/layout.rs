@@ -44,7 +44,8 @@ fn multi_line(text: &str, separator: &str) -> String {
 fn new_table<T: ToString>(header: impl IntoIterator<Item = T>) -> Table {
     let mut table = Table::new();
     table
-        .load_preset(presets::ASCII_FULL_CONDENSED)
+        .load_style(presets::ASCII_FULL_CONDENSED)
+        .set_truncation_indicator("...")
         .set_header(header);
     table
 }

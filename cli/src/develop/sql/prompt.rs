@@ -83,7 +83,7 @@ pub async fn run(shell: &mut SqlShell) -> anyhow::Result<()> {
         }
         let text = match signal? {
             Signal::Success(text) => text,
-            Signal::CtrlC => continue,
+            Signal::CtrlC(_) => continue,
             _ => return Ok(()),
         };
         match ClientCommand::parse(&text) {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::compute::cast;
-use arrow::datatypes::{DataType, Schema, SchemaRef};
+use arrow::datatypes::{DataType, Metadata, Schema, SchemaRef};
 use aws_sdk_kinesis::Client;
 use aws_sdk_kinesis::types::PutRecordsRequestEntry;
 use aws_smithy_types::Blob;
@@ -176,12 +176,7 @@ pub(crate) fn open(
 /// Columns of PARTITIONED BY are in the records as all others.
 fn unmarked(schema: &Schema) -> Schema {
     let fields = schema.fields().iter();
-    let fields = fields.map(|field| {
-        field
-            .as_ref()
-            .clone()
-            .with_metadata(std::collections::HashMap::new())
-    });
+    let fields = fields.map(|field| field.as_ref().clone().with_metadata(Metadata::new()));
     Schema::new(fields.collect::<Vec<_>>())
 }
 
@@ -443,7 +438,7 @@ mod tests {
             let place = format!("partition.{}", 1 - index);
             let marks = [(METADATA_KEY.to_owned(), place)].into_iter();
             let field = field.as_ref().clone();
-            field.with_metadata(marks.filter(|_| marked).collect())
+            field.with_metadata(Metadata::from_iter(marks.filter(|_| marked)))
         };
         let fields = plain.fields().iter().enumerate().map(mark);
         let schema = SchemaRef::new(Schema::new(fields.collect::<Vec<_>>()));

@@ -39,7 +39,7 @@ impl AvroEncoder {
 fn encoded_schema(table: &SchemaRef, avro: String) -> Result<SchemaRef> {
     let types = Types::parse(&avro).map_err(Error::Config)?;
     let fields = declared_fields(table.fields(), &types, types.required(types.root()));
-    let metadata = [(SCHEMA_METADATA_KEY.to_owned(), avro)].into();
+    let metadata = [(SCHEMA_METADATA_KEY, avro)];
     Ok(Arc::new(Schema::new_with_metadata(fields, metadata)))
 }
 
@@ -118,7 +118,7 @@ pub(crate) fn file_schema(table: &SchemaRef, mapping: TimestampMapping) -> Schem
     if mapping == TimestampMapping::Legacy {
         fields = fields.iter().map(as_instants).collect();
     }
-    Arc::new(Schema::new_with_metadata(fields, metadata.into()))
+    Arc::new(Schema::new_with_metadata(fields, metadata))
 }
 
 /// Rows in a schema in which the library takes them.

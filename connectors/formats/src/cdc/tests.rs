@@ -55,7 +55,7 @@ fn events_become_a_changelog() {
 fn metadata_comes_from_the_event() {
     let marked = |name: &str, key: &str, logical| {
         let field = LogicalField::nullable(logical).to_field(name);
-        field.with_metadata([(METADATA_KEY.to_owned(), key.to_owned())].into())
+        field.with_metadata([(METADATA_KEY.to_owned(), key.to_owned())])
     };
     let time = || LogicalType::TimestampLtz(3);
     let table: SchemaRef = Arc::new(Schema::new(vec![
@@ -269,7 +269,7 @@ fn null_in_a_not_null_column_names_the_record() {
 fn the_connect_schema_is_metadata_next_to_the_payload() {
     let marked = |name: &str, key: &str| {
         let field = Field::new(name, DataType::Utf8, true);
-        field.with_metadata([(METADATA_KEY.to_owned(), key.to_owned())].into())
+        field.with_metadata([(METADATA_KEY.to_owned(), key.to_owned())])
     };
     let columns = vec![
         marked("s", "value.schema"),

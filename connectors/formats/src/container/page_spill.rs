@@ -37,7 +37,7 @@ impl Pages {
     fn borrow(&mut self, bytes: u64) -> bool {
         let add = |borrowed| Some(borrowed + bytes).filter(|sum| *sum <= SHARED_BYTES);
         let is_granted = BORROWED_BYTES
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, add)
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, add)
             .is_ok();
         self.borrowed_bytes += if is_granted { bytes } else { 0 };
         is_granted

@@ -304,7 +304,7 @@ fn avro_files_of_other_writers_are_read_by_the_names_of_fields() {
         Field::new("more", DataType::Float64, false),
         Field::new("id", DataType::Int64, false),
     ];
-    let schema = Arc::new(Schema::new_with_metadata(fields, named.into()));
+    let schema = Arc::new(Schema::new_with_metadata(fields, named));
     let json = r#"{"row": {"y": "z"}, "more": 1.5, "id": 3}"#;
     let options = options(&[("format", "json")]);
     let decoder = Format::required(&OptionReader::new("test", &options), "").unwrap();

@@ -49,7 +49,7 @@ impl JavaRandom {
     }
 
     pub fn below(&mut self, bound: i32) -> i32 {
-        if bound & bound.wrapping_neg() == bound {
+        if bound.isolate_lowest_one() == bound {
             return ((i64::from(bound) * i64::from(self.next(31))) >> 31) as i32;
         }
         loop {

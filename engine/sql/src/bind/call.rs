@@ -135,7 +135,7 @@ pub(super) fn special_form(analyzer: &mut Analyzer<'_>, expr: &ast::Expr) -> Res
             escape_char,
         } => {
             let mut arguments = raws(analyzer, [operand, pattern])?;
-            let escape = escape(escape_char.as_ref()).map_err(|error| error.at(expr))?;
+            let escape = escape(escape_char.as_deref()).map_err(|error| error.at(expr))?;
             arguments.extend(escape.map(|escape| text(&escape.to_string())));
             let similar = scalar("SIMILAR", arguments).map_err(|_| unsupported(expr))?;
             return Ok(if *negated {

@@ -221,7 +221,7 @@ fn codes(from: bool, signature: &Signature, map: &Expr) -> Result<Vec<(String, R
         ))
     };
     let mut found: Vec<(String, RowKind)> = Vec::new();
-    for pair in texts.chunks_exact(2) {
+    for pair in texts.as_chunks::<2>().0 {
         let before: Vec<RowKind> = found.iter().map(|(_, kind)| *kind).collect();
         for key in pair[0].split(',').map(str::trim) {
             let (code, name) = if from {

@@ -9,7 +9,9 @@ use std::ops::ControlFlow;
 use datafusion_common::{DFSchema, ScalarValue};
 use datafusion_expr::expr::InList;
 use datafusion_expr::{Case, Expr, Like, Operator};
-use sqlparser::ast::{self, AccessExpr, BinaryOperator, Subscript, UnaryOperator, Visitor};
+use sqlparser::ast::{
+    self, AccessExpr, BinaryOperator, InTarget, Subscript, UnaryOperator, Visitor,
+};
 use weir_dataflow::types::{LogicalField, LogicalType};
 use weir_expr::coerce::types::{is_integer, is_text};
 
@@ -189,10 +191,11 @@ impl<'a> Analyzer<'a> {
                 else_result,
                 ..
             } => self.case(operand.as_deref(), conditions, else_result.as_deref())?,
-            E::InList {
+            E::In {
                 expr: operand,
-                list,
+                target: InTarget::List(list),
                 negated,
+                ..
             } => {
                 let list = list
                     .iter()
@@ -222,7 +225,7 @@ impl<'a> Analyzer<'a> {
                 *negated,
                 Box::new(self.raw(operand)?),
                 Box::new(self.raw(pattern)?),
-                escape(escape_char.as_ref()).map_err(|error| error.at(expr))?,
+                escape(escape_char.as_deref()).map_err(|error| error.at(expr))?,
                 false,
             )),
             _ => return self.predicate(expr),
@@ -267,7 +270,10 @@ impl<'a> Analyzer<'a> {
                 Operator::IsNotDistinctFrom,
                 self.raw(right)?,
             ),
-            E::InSubquery { .. }
+            E::In {
+                target: InTarget::Subquery(_),
+                ..
+            }
             | E::Exists { .. }
             | E::Subquery(_)
             | E::AnyOp { .. }
@@ -280,7 +286,10 @@ impl<'a> Analyzer<'a> {
                     None => return Err(unsupported(expr)),
                 }
             }
-            E::InSubquery { .. } => return Err(SqlError::unsupported("IN (SELECT ...)").at(expr)),
+            E::In {
+                target: InTarget::Subquery(_),
+                ..
+            } => return Err(SqlError::unsupported("IN (SELECT ...)").at(expr)),
             E::Exists { .. } => return Err(SqlError::unsupported("EXISTS").at(expr)),
             E::Subquery(_) => {
                 return Err(SqlError::unsupported("a scalar subquery in this position").at(expr));
@@ -565,13 +574,14 @@ pub(super) fn name_in_front(root: &ast::Expr, chain: &[AccessExpr]) -> Option<Ve
     (names.len() > 1).then_some(names)
 }
 
-pub(super) fn escape(escape: Option<&ast::ValueWithSpan>) -> Result<Option<char>> {
-    let Some(value) = escape else { return Ok(None) };
-    match &value.value {
-        ast::Value::SingleQuotedString(text) if text.chars().count() == 1 => {
-            Ok(text.chars().next())
-        }
-        other => Err(SqlError::new(format!(
+pub(super) fn escape(escape: Option<&ast::Expr>) -> Result<Option<char>> {
+    match escape {
+        None => Ok(None),
+        Some(ast::Expr::Value(ast::ValueWithSpan {
+            value: ast::Value::SingleQuotedString(text),
+            ..
+        })) if text.chars().count() == 1 => Ok(text.chars().next()),
+        Some(other) => Err(SqlError::new(format!(
             "ESCAPE takes one character, not {other}"
         ))),
     }

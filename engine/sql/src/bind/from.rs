@@ -356,7 +356,7 @@ pub(super) fn assign(input: RelRef, window: Window) -> RelRef {
     let time = input.columns[window.time_column].time;
     let local = matches!(time_type, LogicalType::TimestampLtz(_));
     let by_clock = window.processing_time;
-    let row_time = Some(window.time_column).filter(|_| !by_clock);
+    let row_time = (!by_clock).then_some(window.time_column);
     let mut columns = input.columns.clone();
     // Behind a window its time attribute is window_time.
     columns[window.time_column].time = None;

@@ -283,20 +283,6 @@ fn repeated(
     quantifier: &RepetitionQuantifier,
 ) -> Result<PatternVariable> {
     use RepetitionQuantifier as Q;
-    if let MatchRecognizePattern::Repetition(symbol, own) = inner {
-        let mut variable = repeated(symbol, own)?;
-        if *quantifier != Q::AtMostOne {
-            return Err(SqlError::new(format!(
-                "pattern variable '{}' has more than one quantifier",
-                variable.name
-            )));
-        }
-        if variable.min == 0 && variable.max == Some(1) {
-            return Err(SqlError::unsupported("a reluctant optional variable (??)"));
-        }
-        variable.greedy = false;
-        return Ok(variable);
-    }
     let mut variable = PatternVariable::once(symbol(inner)?);
     (variable.min, variable.max) = match quantifier {
         Q::ZeroOrMore => (0, None),
@@ -306,6 +292,14 @@ fn repeated(
         Q::AtLeast(min) => (*min, None),
         Q::AtMost(max) => (0, Some(*max)),
         Q::Range(min, max) => (*min, Some(*max)),
+        Q::Reluctant(own) => {
+            variable = repeated(inner, own)?;
+            if variable.min == 0 && variable.max == Some(1) {
+                return Err(SqlError::unsupported("a reluctant optional variable (??)"));
+            }
+            variable.greedy = false;
+            return Ok(variable);
+        }
     };
     if variable.max.is_some_and(|max| max < variable.min.max(1)) {
         return Err(SqlError::new(format!(

@@ -41,7 +41,7 @@ pub(super) struct Direction {
 impl Direction {
     /// NULL is below everything if nothing else is said, as in Flink.
     pub fn of(options: &ast::OrderByOptions) -> Self {
-        let descending = options.asc == Some(false);
+        let descending = options.sort == Some(ast::OrderBySort::Desc);
         Self {
             descending,
             nulls_first: options.nulls_first.unwrap_or(!descending),

@@ -40,6 +40,9 @@ fn pairs(constraint: &JoinConstraint, scope: &Scope, width: usize) -> Result<Vec
             }
             Ok(pairs)
         }
+        JoinConstraint::UsingAlias(_, alias) => Err(SqlError::new(format!(
+            "the alias '{alias}' after USING is not part of Flink SQL"
+        ))),
         JoinConstraint::On(_) | JoinConstraint::None => Ok(Vec::new()),
     }
 }

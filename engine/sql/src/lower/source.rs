@@ -215,5 +215,8 @@ fn physical_schema(context: &PlanContext<'_>, table: &Table) -> arrow::datatypes
     let keys = table.partitioned_by.iter();
     let hidden = keys.filter(|name| apart && name.starts_with(['.', '_']));
     let hidden = hidden.filter_map(|name| Some((partition_key(table, name)?, name.clone())));
-    arrow::datatypes::Schema::new_with_metadata(stored.collect::<Vec<_>>(), hidden.collect())
+    arrow::datatypes::Schema::new_with_metadata(
+        stored.collect::<Vec<_>>(),
+        arrow::datatypes::Metadata::from_iter(hidden),
+    )
 }

@@ -152,7 +152,6 @@ fn cast(parser: &mut Parser, kind: CastKind) -> Result<Expr, ParserError> {
         kind,
         expr,
         data_type,
-        array: false,
         format: None,
     })
 }

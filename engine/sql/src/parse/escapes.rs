@@ -81,7 +81,6 @@ fn convert(parser: &mut Parser) -> Result<Expr, ParserError> {
         kind: CastKind::Cast,
         expr,
         data_type: types::parse_for_cast(&mut type_parser)?,
-        array: false,
         format: None,
     })
 }

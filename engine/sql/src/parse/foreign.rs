@@ -3,8 +3,9 @@
 use std::ops::ControlFlow;
 
 use sqlparser::ast::{
-    Distinct, Expr, ObjectName, Query, Select, SelectFlavor, SelectItem, SetExpr, TableFactor,
-    TableVersion, Visitor, WildcardAdditionalOptions,
+    Distinct, Expr, Function, FunctionArgumentClause, FunctionArguments, ObjectName, Query, Select,
+    SelectFlavor, SelectItem, SetExpr, TableFactor, TableVersion, Visitor,
+    WildcardAdditionalOptions,
 };
 
 use super::reserved;
@@ -135,6 +136,10 @@ impl Visitor for Check {
         let name = match expr {
             Expr::Identifier(name) => Some(name),
             Expr::CompoundIdentifier(names) => names.first(),
+            Expr::Function(function) if has_where(function) => {
+                let error = foreign("WHERE in an argument list").hint("use FILTER (WHERE ...)");
+                return end(Some(error), expr);
+            }
             _ => None,
         };
         match name.map_or(Ok(()), reserved::check) {
@@ -162,7 +167,8 @@ impl Visitor for Check {
                 with_ordinality,
                 json_path,
                 sample,
-                index_hints,
+                index_directives,
+                inheritance,
                 ..
             } => first([
                 (
@@ -191,7 +197,8 @@ impl Visitor for Check {
                         "TABLESAMPLE on a table function or with FOR SYSTEM_TIME AS OF",
                     ),
                 ),
-                (!index_hints.is_empty(), foreign("an index hint")),
+                (!index_directives.is_empty(), foreign("an index hint")),
+                (inheritance.is_some(), foreign("table inheritance")),
             ]),
             TableFactor::Derived {
                 lateral: true,
@@ -199,7 +206,9 @@ impl Visitor for Check {
                 ..
             } => Some(SqlError::unsupported("TABLESAMPLE on a LATERAL subquery")),
             TableFactor::Pivot { .. } => Some(foreign("PIVOT")),
-            TableFactor::Unpivot { .. } => Some(foreign("UNPIVOT")),
+            TableFactor::Unpivot { .. } | TableFactor::UnpivotExpr { .. } => {
+                Some(foreign("UNPIVOT"))
+            }
             TableFactor::JsonTable { .. } => Some(foreign("JSON_TABLE")),
             TableFactor::OpenJsonTable { .. } => Some(foreign("OPENJSON")),
             TableFactor::XmlTable { .. } => Some(foreign("XMLTABLE")),
@@ -208,6 +217,11 @@ impl Visitor for Check {
         };
         end(error, factor)
     }
+}
+
+fn has_where(function: &Function) -> bool {
+    let is_where = |clause| matches!(clause, &FunctionArgumentClause::Where(_));
+    matches!(&function.args, FunctionArguments::List(list) if list.clauses.iter().any(is_where))
 }
 
 fn has_text_alias(item: &SelectItem) -> bool {

@@ -124,7 +124,7 @@ impl RemoteSender {
         let take = || {
             self.credits
                 .available
-                .fetch_update(Ordering::AcqRel, Ordering::Acquire, |available| {
+                .try_update(Ordering::AcqRel, Ordering::Acquire, |available| {
                     (available > 0).then_some(available - 1)
                 })
                 .is_ok()

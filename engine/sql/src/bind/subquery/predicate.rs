@@ -52,10 +52,11 @@ impl<'a> Predicate<'a> {
                     negated: *negated,
                 });
             }
-            ast::Expr::InSubquery {
+            ast::Expr::In {
                 expr,
-                subquery,
+                target: ast::InTarget::Subquery(subquery),
                 negated,
+                ..
             } => {
                 return Some(Self::compared(
                     expr,

@@ -14,7 +14,7 @@ use super::scope::Scope;
 use super::script::Script;
 use super::syntax::{
     each_own_expr, each_query, each_select, item_expr, item_name, list, parse_query, parse_select,
-    print, raw,
+    print, raw, reverse,
 };
 
 /// Changes a random SELECT of the query or its views.
@@ -214,7 +214,7 @@ pub fn change_query_clause(script: &mut Script, random: &mut SmallRng) -> Option
                     if let OrderByKind::Expressions(keys) = &mut order.kind
                         && let Some(key) = keys.choose_mut(random)
                     {
-                        key.options.asc = Some(key.options.asc == Some(false));
+                        reverse(&mut key.options);
                         is_changed = true;
                     }
                 }

@@ -12,7 +12,7 @@ use weir_sql::parse::types::cast_type;
 
 use super::scope::{Scope, literal};
 use super::script::Script;
-use super::syntax::{column_name, each_own_expr, operands, print, raw};
+use super::syntax::{column_name, each_own_expr, operands, print, raw, reverse};
 use super::types::{self, Family};
 
 pub const AGGREGATES: &[&str] = &[
@@ -137,8 +137,7 @@ pub fn change_function(script: &mut Script, random: &mut SmallRng) -> Option<()>
             }
             Expr::IsNull(operand) => *expr = Expr::IsNotNull(operand.clone()),
             Expr::IsNotNull(operand) => *expr = Expr::IsNull(operand.clone()),
-            Expr::InList { negated, .. }
-            | Expr::InSubquery { negated, .. }
+            Expr::In { negated, .. }
             | Expr::Between { negated, .. }
             | Expr::Like { negated, .. }
             | Expr::Exists { negated, .. } => *negated = !*negated,
@@ -160,8 +159,7 @@ pub fn change_call_clause(script: &mut Script, random: &mut SmallRng) -> Option<
                 drop(window.partition_by.pop()?)
             }
             (Some(WindowType::WindowSpec(window)), _) => {
-                let order = &mut window.order_by.first_mut()?.options;
-                order.asc = Some(order.asc == Some(false));
+                reverse(&mut window.order_by.first_mut()?.options);
             }
             _ if call.filter.is_some() => call.filter = None,
             (_, FunctionArguments::List(arguments)) if is_aggregate && random.random() => {

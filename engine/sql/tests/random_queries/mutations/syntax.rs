@@ -6,8 +6,9 @@ use std::fmt::Display;
 use std::ops::ControlFlow::{self, Continue};
 
 use sqlparser::ast::{
-    Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, ObjectName, Query,
-    Select, SelectItem, SetExpr, TableFactor, VisitMut, VisitorMut, WindowType,
+    Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, InTarget, ObjectName,
+    OrderByOptions, OrderBySort, Query, Select, SelectItem, SetExpr, TableFactor, VisitMut,
+    VisitorMut, WindowType,
 };
 use weir_sql::{Statement, parse_script};
 
@@ -227,7 +228,11 @@ pub fn operands(expr: &mut Expr) -> Vec<&mut Expr> {
         | Expr::Cast { expr, .. }
         | Expr::Floor { expr, .. }
         | Expr::Ceil { expr, .. } => vec![expr],
-        Expr::InList { list, .. } | Expr::Tuple(list) => list.iter_mut().collect(),
+        Expr::In {
+            target: InTarget::List(list),
+            ..
+        }
+        | Expr::Tuple(list) => list.iter_mut().collect(),
         Expr::Array(array) => array.elem.iter_mut().collect(),
         Expr::GroupingSets(sets) | Expr::Cube(sets) | Expr::Rollup(sets) => {
             sets.iter_mut().flatten().collect()
@@ -278,4 +283,11 @@ pub fn renamed(text: &str, from: &str, to: &str) -> String {
         is_literal ^= piece.ends_with('\'');
     }
     result
+}
+
+pub fn reverse(order: &mut OrderByOptions) {
+    order.sort = Some(match order.sort {
+        Some(OrderBySort::Desc) => OrderBySort::Asc,
+        _ => OrderBySort::Desc,
+    });
 }
