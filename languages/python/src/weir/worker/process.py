@@ -28,6 +28,9 @@ def attach() -> Channel:
     _platform.prefer_as_oom_victim()
     for stream in (sys.stdout, sys.stderr):
         stream.reconfigure(line_buffering=True, encoding="utf-8", errors="backslashreplace")  # type: ignore[union-attr]
+    if sys.version_info >= (3, 14):
+        # A crash is reported with the last lines of output, from which the C stack would displace the function's frames.
+        faulthandler.enable(c_stack=False)
     # The task manager asks for the stack of a worker that hangs.
     faulthandler.register(signal.SIGUSR1)
     _print_stacks_on(signal.SIGURG)
