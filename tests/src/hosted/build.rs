@@ -48,7 +48,9 @@ pub fn maven_jar(coordinates: &str) -> PathBuf {
         parts.insert(3, "jar");
         let artifact = format!("-Dartifact={}", parts.join(":"));
         let target = format!("-DoutputDirectory={}", output.display());
-        succeed(maven(output).args(["dependency:copy", &artifact, &target]));
+        // Later releases also need the jar's parent POMs, and that of Flink 2.3's examples is missing.
+        let copy = "org.apache.maven.plugins:maven-dependency-plugin:2.8:copy";
+        succeed(maven(output).args([copy, &artifact, &target]));
     });
     let mut entries = fs::read_dir(directory)
         .unwrap()

@@ -50,6 +50,8 @@
         <plugins>
           <plugin>
             <artifactId>maven-dependency-plugin</artifactId>
+            <!-- Later releases also need the parent POM of the examples, which is missing. -->
+            <version>2.8</version>
             <executions>
               <execution>
                 <id>examples</id>
