@@ -22,17 +22,9 @@ pub fn weir_binary() -> PathBuf {
         return path.into();
     }
     let test = std::env::current_exe().expect("a test has a path");
-    let profile = test
-        .parent()
-        .and_then(Path::parent)
-        .expect("tests lie in target/PROFILE/deps");
-    let binary = profile.join("weir");
-    assert!(
-        binary.exists(),
-        "{} is not built: run `cargo build -p weir` first",
-        binary.display()
-    );
-    binary
+    let mut candidates = test.ancestors().map(|directory| directory.join("weir"));
+    let binary = candidates.find(|path| path.is_file());
+    binary.expect("the binary is not built: run `make debug` first")
 }
 
 /// A command of the binary, without the environment's WEIR_ settings and without a way to AWS.
