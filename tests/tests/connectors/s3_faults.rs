@@ -40,7 +40,8 @@ impl Faulty {
         };
         let front = Front::start(S3, &service.endpoint(), faults, 11).unwrap();
         let wire = Wire::start(front.endpoint.trim_start_matches("http://"), 12).unwrap();
-        wire.break_within(4 << 20);
+        // More than a part of an upload, or no retry could succeed.
+        wire.break_within(16 << 20);
         let config = S3Config {
             endpoint: Some(service.endpoint()),
             region: Some("us-east-1".to_owned()),
