@@ -37,7 +37,7 @@ FROM python:3.15-slim-bookworm AS system
 # Weir would prefer a python3 beside its binary to the one on the PATH.
 RUN apt-get update \
  && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends ca-certificates libstdc++6 \
-    krb5-user libsasl2-2 libsasl2-modules-gssapi-mit libssl3 tini zlib1g \
+    krb5-user libsasl2-2 libsasl2-modules-gssapi-mit libssl3 python3.11 tini zlib1g \
  && rm -rf /var/lib/apt/lists/* /usr/local/bin/python /usr/local/bin/python3 \
  && groupadd --gid 10001 weir \
  && useradd --uid 10001 --gid 10001 --no-create-home --home-dir /var/lib/weir --shell /usr/sbin/nologin weir \
@@ -63,7 +63,7 @@ RUN WEIR_BIN=/bin/true /opt/weir/python/bin/pip install /src/python \
  && ln -sf /usr/local/bin/weir /opt/weir/python/bin/weir \
  && chmod -R a+rX /opt/weir
 
-# The same for the functions of PyFlink programs. Debian's Python 3.11 is the newest that PyFlink 1.20 supports.
+# The same on Debian's Python 3.11, for functions that it has pickled. It is also the newest that PyFlink 1.20 supports.
 FROM python-packages AS pyflink-packages
 RUN apt-get update \
  && apt-get install -y --no-install-recommends python3.11-venv \
@@ -105,7 +105,8 @@ USER 10001:10001
 # The last stage is the default target.
 FROM system AS base
 COPY --from=python-packages /opt/weir/python /opt/weir/python
+COPY --from=pyflink-packages /opt/weir/python3.11 /opt/weir/python3.11
 COPY --from=build /src/bin/weir /usr/local/bin/weir
-ENV PATH=/opt/weir/python/bin:$PATH
+ENV PATH=/opt/weir/python/bin:/opt/weir/python3.11/bin:$PATH
 # By number: Kubernetes checks runAsNonRoot without the image's passwd.
 USER 10001:10001

@@ -188,7 +188,7 @@ impl<'a> Run<'a> {
         for (url, object) in std::mem::take(&mut sources.objects) {
             downloads.insert(url, self.fetch(&object, "").await?);
         }
-        let interpreter = PythonOptions::new(self.config).interpreter(sources.executable());
+        let interpreter = PythonOptions::new(self.config).interpreter(sources.executable(), "");
         let assignment = Assignment::Inspect(InspectAssignment {
             sources: self.write(&sources).await?,
             downloads,

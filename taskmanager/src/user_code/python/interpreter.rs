@@ -1,5 +1,6 @@
 //! Chooses the Python interpreter for a job.
 
+use std::ffi::OsStr;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -57,8 +58,9 @@ impl PythonOptions {
         }
     }
 
-    /// `of_job` is the job's `python.executable` setting, or empty.
-    pub(crate) fn interpreter(&self, of_job: &str) -> Interpreter {
+    /// `of_job` is the job's `python.executable` setting, and `pickled_by` the version of Python that its pickles need. Both can be empty.
+    pub(crate) fn interpreter(&self, of_job: &str, pickled_by: &str) -> Interpreter {
+        let search_path = std::env::var_os("PATH").unwrap_or_default();
         let installed = || installed_with(&std::env::current_exe().ok()?);
         let (executable, origin) = if let Some(path) = &self.executable {
             (path.clone(), "the configuration key 'python.executable'")
@@ -66,6 +68,8 @@ impl PythonOptions {
             (of_job.into(), "the job setting 'python.executable'")
         } else if let Some(path) = installed() {
             (path, "the environment of the weir binary")
+        } else if let Some(path) = of_version(pickled_by, &search_path) {
+            (path, "PATH, for the version of the pickled functions")
         } else {
             ("python3".into(), "PATH")
         };
@@ -85,6 +89,14 @@ fn installed_with(binary: &Path) -> Option<PathBuf> {
         None => binary.with_file_name("python3"),
     };
     interpreter.is_file().then_some(interpreter)
+}
+
+/// The first `python3.N` on `search_path`.
+fn of_version(version: &str, search_path: &OsStr) -> Option<PathBuf> {
+    let minor: u8 = version.strip_prefix("3.")?.parse().ok()?;
+    std::env::split_paths(search_path)
+        .map(|directory| directory.join(format!("python3.{minor}")))
+        .find(|path| path.is_absolute() && path.is_file())
 }
 
 impl Interpreter {
@@ -146,9 +158,28 @@ mod tests {
     #[test]
     fn the_configuration_takes_precedence_over_the_job() {
         let mut options = PythonOptions::default();
-        assert_eq!(options.interpreter("/job").executable, Path::new("/job"));
+        assert_eq!(
+            options.interpreter("/job", "3.11").executable,
+            Path::new("/job")
+        );
         options.executable = Some("/own".into());
-        assert_eq!(options.interpreter("/job").executable, Path::new("/own"));
+        assert_eq!(
+            options.interpreter("/job", "3.11").executable,
+            Path::new("/own")
+        );
+    }
+
+    #[test]
+    fn pickles_choose_the_interpreter_of_their_version() {
+        let [newer, older] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let python = older.path().join("python3.11");
+        std::fs::write(newer.path().join("python3.15"), "").unwrap();
+        std::fs::write(&python, "").unwrap();
+        let search_path = std::env::join_paths([newer.path(), older.path()]).unwrap();
+        assert_eq!(of_version("3.11", &search_path), Some(python));
+        for version in ["", "3.12", "3.11/../python3.11"] {
+            assert_eq!(of_version(version, &search_path), None, "{version}");
+        }
     }
 
     #[test]

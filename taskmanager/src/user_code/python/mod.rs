@@ -24,7 +24,10 @@ pub fn program(
         .replay_of(context)
         .map_or(&host.graph.python, |replay| &replay.previous_python);
     let environment = environment.clone().unwrap_or_default();
-    let interpreter = host.options.python.interpreter(&environment.executable);
+    let interpreter = host
+        .options
+        .python
+        .interpreter(&environment.executable, &environment.python_version);
     let local = code::localize(host, &environment, &interpreter)?;
     let mut pickles = Vec::new();
     for call in calls {
