@@ -28,6 +28,7 @@ pub struct Writer<'a> {
     pub input: SchemaRef,
     pub upstream: Vertices,
     is_keyed: bool,
+    takes_changes: bool,
     is_updating: bool,
     is_transactional: bool,
     location: Table<'a>,
@@ -72,6 +73,7 @@ impl<'a> Writer<'a> {
                 is_transactional: description.transactional,
                 location: request.history.sink_table(sink),
                 is_keyed: description.accepts == Accepts::Upsert && !sink.primary_key.is_empty(),
+                takes_changes: description.accepts != Accepts::InsertOnly,
                 is_updating: description.accepts != Accepts::InsertOnly && plan.is_updating(node),
             })
         };
@@ -189,9 +191,9 @@ pub fn routes<'a>(
             .iter()
             .map(|old| request.history.contents(old.node.spec));
         let contents = left.min().unwrap_or(SinkContents::Complete);
-        // The rows of this changelog cannot be retracted, but a primary key lets the result replace them.
-        let is_rewritten = is_updating
-            && contents != SinkContents::Complete
+        // A primary key lets the result replace the rows of a changelog that are not retracted.
+        let has_inserts = writer.takes_changes && !is_updating && !previous.is_empty();
+        let is_rewritten = (has_inserts || is_updating && contents != SinkContents::Complete)
             && !writer.node.spec.primary_key.is_empty()
             && previous.iter().all(|old| old.key() == writer.key());
         let mode = if keeps_nothing {

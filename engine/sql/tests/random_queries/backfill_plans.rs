@@ -79,6 +79,18 @@ fn each_kind_of_sink_gets_its_part() {
 }
 
 #[test]
+fn a_changelog_with_a_key_is_corrected_although_its_query_only_inserts() {
+    let table = "CREATE TABLE sums (ends TIMESTAMP(3), total INT, PRIMARY KEY (ends) NOT ENFORCED)
+        WITH ('connector' = 'filesystem', 'path' = '/sums', 'format' = 'debezium-json');";
+    let insert = format!(
+        "{table} INSERT INTO sums SELECT window_end, SUM(amount)
+         FROM TABLE(TUMBLE(TABLE sales, DESCRIPTOR(ts), INTERVAL '1' HOUR)) GROUP BY window_start, window_end"
+    );
+    let found = outcome(&insert, ("SUM(", "MAX("), SinkContents::Complete);
+    assert!(found.starts_with("table 'sums' receives the "), "{found}");
+}
+
+#[test]
 fn what_cannot_be_exact_is_refused_with_its_reason() {
     let ttl = "SET 'table.exec.state.ttl' = '1 d'; INSERT";
     for (insert, edit, expected) in [
