@@ -16,7 +16,7 @@ use crate::settings::Detail;
 use crate::share::{ColumnStatistics, Value};
 use crate::transform::prefix;
 
-/// For each floating-point field outside of collections, by its ID. Parquet does not record them.
+/// For each floating-point field outside of collections, by its ID.
 #[derive(Default)]
 pub(crate) struct NanCounts(HashMap<i32, u64>);
 
@@ -132,6 +132,14 @@ fn extreme(
             // Iceberg's decimals are always big-endian.
             (PrimitiveType::Decimal { .. }, Physical::INT32 | Physical::INT64) => bytes.reverse(),
             (PrimitiveType::Fixed(length), _) if bytes.len() as u64 != *length => return None,
+            // Readers order -0.0 before 0.0, so a bound of zero must include both.
+            (PrimitiveType::Float | PrimitiveType::Double, _) => {
+                if let [rest @ .., sign @ (0 | 0x80)] = &mut bytes[..]
+                    && rest.iter().all(|byte| *byte == 0)
+                {
+                    *sign = if side.is_lt() { 0x80 } else { 0 };
+                }
+            }
             _ => {}
         }
         let value = Datum::try_from_bytes(&bytes, primitive.clone())
@@ -175,6 +183,24 @@ fn shortened(bound: &Datum, length: usize, side: Ordering) -> Option<Vec<u8>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_bound_of_zero_includes_both_signs() {
+        use parquet::file::statistics::Statistics;
+        use parquet::schema::{parser::parse_message_type, types::SchemaDescriptor};
+
+        let schema = parse_message_type("message row { required double value; }").unwrap();
+        let column = SchemaDescriptor::new(schema.into()).column(0);
+        for zero in [0.0, -0.0] {
+            let statistics = Statistics::double(Some(zero), Some(zero), None, Some(0), false);
+            let chunk = ColumnChunkMetaData::builder(column.clone()).set_num_values(1);
+            let chunk = chunk.set_statistics(statistics).build().unwrap();
+            for (side, expected) in [(Ordering::Less, -0.0_f64), (Ordering::Greater, 0.0)] {
+                let bound = extreme(&[&chunk], &PrimitiveType::Double, side).unwrap();
+                assert_eq!(bound.to_bytes().unwrap().into_vec(), expected.to_le_bytes());
+            }
+        }
+    }
 
     #[test]
     fn shortened_bounds_still_enclose_the_value() {
