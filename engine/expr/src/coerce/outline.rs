@@ -5,11 +5,12 @@
 //! variable of the same type, so DataFusion only ever sees small trees.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 
 use arrow::datatypes::FieldRef;
 use datafusion_common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
 use datafusion_common::{DFSchema, Result};
-use datafusion_expr::{Expr, ExprSchemable};
+use datafusion_expr::{BinaryExpr, Expr, ExprSchemable, Operator};
 
 /// Heavier subtrees are replaced.
 const WEIGHT: usize = 64;
@@ -31,7 +32,11 @@ impl Outline {
         if matches!(expr, Expr::IsNotNull(_) | Expr::Cast(_)) || is_light(&expr) {
             return Ok(expr);
         }
-        let (_, field) = expr.to_field(schema)?;
+        let (_, mut field) = expr.to_field(schema)?;
+        if let Some(test) = as_distinct_test(&expr) {
+            let is_nullable = test.left.nullable(schema)? || test.right.nullable(schema)?;
+            Arc::make_mut(&mut field).set_nullable(is_nullable);
+        }
         let nodes = self.nodes(&expr);
         let number = *self.numbers.entry(expr).or_insert_with_key(|expr| {
             self.parts.push((expr.clone(), nodes));
@@ -81,9 +86,19 @@ pub fn field_of(expr: &Expr, schema: &DFSchema) -> Result<FieldRef> {
     Ok(short.to_field(schema)?.1)
 }
 
+/// Stored plans and written schemas have its result nullable if an operand is, which DataFusion does not.
+fn as_distinct_test(expr: &Expr) -> Option<&BinaryExpr> {
+    let operators = [Operator::IsDistinctFrom, Operator::IsNotDistinctFrom];
+    match expr {
+        Expr::BinaryExpr(test) if operators.contains(&test.op) => Some(test),
+        _ => None,
+    }
+}
+
 fn is_light(expr: &Expr) -> bool {
     let weight = |node: &Expr| match node {
         Expr::Case(_) => CASE_WEIGHT,
+        _ if as_distinct_test(node).is_some() => WEIGHT,
         _ => 1,
     };
     sum(expr, weight) <= WEIGHT

@@ -227,6 +227,9 @@ pub(super) fn limit(query: &Query) -> Result<Option<Limit>> {
                 SqlError::new("FETCH with PERCENT or WITH TIES is not part of Flink SQL").at(query),
             );
         }
+        if count.is_some() {
+            return Err(SqlError::new("a query cannot have both LIMIT and FETCH").at(query));
+        }
         count = Some(match &fetch.quantity {
             Some(quantity) => rows(quantity)?,
             None => 1,

@@ -114,6 +114,8 @@ impl Dialect for FlinkDialect {
         match parser.peek_token_ref().token {
             // It only ends the key of a JSON object.
             Token::Colon => Some(Ok(self.prec_unknown())),
+            // Flink has no such operator, so it can be an alias.
+            Token::Word(_) if is_word_at(parser, 0, "GLOB") => Some(Ok(self.prec_unknown())),
             Token::Word(_) if words::are_words(parser, &["PARTITION", "BY"]) => {
                 Some(Ok(self.prec_value(Precedence::Or)))
             }

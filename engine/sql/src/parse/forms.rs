@@ -49,7 +49,7 @@ pub(crate) fn infix(
             return Some(copy(operand).map(|operand| is_json(parser, operand, negated)));
         }
     }
-    // The parser's own takes all that follows as the right side, also what AND adds.
+    // The right side ends before a comparison.
     for (words, distinct) in [("IS DISTINCT FROM", true), ("IS NOT DISTINCT FROM", false)] {
         if accept(parser, words) {
             let other = parser.parse_subexpr(dialect.prec_value(Precedence::Eq));
@@ -70,7 +70,42 @@ pub(crate) fn infix(
             return Some(between(dialect, parser, operand, symmetric, negated));
         }
     }
+    for words in ["LIKE", "NOT LIKE", "SIMILAR TO", "NOT SIMILAR TO"] {
+        if accept(parser, words) {
+            return Some(pattern_test(dialect, parser, operand, words));
+        }
+    }
     super::quantified::list(parser, operand)
+}
+
+/// The parser's own takes a comparison that follows as a part of the escape character.
+fn pattern_test(
+    dialect: &dyn Dialect,
+    parser: &mut Parser,
+    operand: &Expr,
+    words: &str,
+) -> Parsed<Expr> {
+    let (negated, expr) = (words.starts_with("NOT"), Box::new(copy(operand)?));
+    let any = words.ends_with("LIKE") && accept(parser, "ANY");
+    let pattern = Box::new(parser.parse_subexpr(dialect.prec_value(Precedence::Like))?);
+    let escape = accept(parser, "ESCAPE").then(|| parser.parse_prefix().map(Box::new));
+    let escape_char = escape.transpose()?;
+    Ok(if words.ends_with("LIKE") {
+        Expr::Like {
+            negated,
+            any,
+            expr,
+            pattern,
+            escape_char,
+        }
+    } else {
+        Expr::SimilarTo {
+            negated,
+            expr,
+            pattern,
+            escape_char,
+        }
+    })
 }
 
 /// Copies count against the budget, because nested forms double the tree at each level.

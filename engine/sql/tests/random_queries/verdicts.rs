@@ -653,3 +653,19 @@ fn dropping_fractions_only_lets_a_job_continue() {
     let lossy = ("'true')", "'true', 'debezium-json.lossless' = 'false')");
     assert_ne!(verdict(BY_BUYER, &[lenient, lossy]), "exact");
 }
+
+#[test]
+fn a_test_for_distinct_values_has_the_type_of_stored_plans() {
+    let tests = "amount IS DISTINCT FROM shop, NOT (amount IS NOT DISTINCT FROM 1)";
+    for test in tests.split(", ") {
+        let insert =
+            format!("INSERT INTO keyed SELECT shop, COUNT({test}) FROM sales GROUP BY shop");
+        let graph = format!("{:?}", plan(&format!("{TABLES}{insert};")).vertices);
+        let all_rows = insert.replace(test, "*");
+        // A count of a value that cannot be NULL is planned as COUNT(*).
+        assert_ne!(
+            graph,
+            format!("{:?}", plan(&format!("{TABLES}{all_rows};")).vertices)
+        );
+    }
+}
