@@ -26,6 +26,8 @@ from services import Services
 import queries
 
 INTERFACE_DIVISOR = 5
+# In a shorter run of Flink, compilation hides the cost of the rows, so it is repeated.
+WARM_S = 4
 
 
 @contextmanager
@@ -87,6 +89,8 @@ class Benchmark:
                     with noting_failure(outcome, "weir"):
                         compare(self.result(self.weir, case, small), expected)
                     first, second = (self.flink.run(self.statements(case, table)) for table in (small, large))
+                    if second.cpu_s < WARM_S:
+                        first, second = (self.flink.run(self.statements(case, table)) for table in (small, large))
                     outcome.cpu_s["flink"] = first.cpu_s, second.cpu_s
         shutil.rmtree(self.weir.directory / "output", ignore_errors=True)
         return outcome

@@ -85,7 +85,8 @@ class Flink(AbstractContextManager["Flink"]):
         self.cluster = Cluster(installation, str(directory / "flink"))
         self.log = directory / "flink/worker/log/out"
         self.cluster.start_coordinators()
-        self.task_manager = self.cluster.spawn_task_manager(str(self.log.parents[1]), {})
+        # Ended jobs leave direct buffers behind.
+        self.task_manager = self.cluster.spawn_task_manager(str(self.log.parents[1]), {"taskmanager.memory.task.off-heap.size": "1g"})
         wait_for("the task manager's start", lambda: http(self.cluster.rest + "/overview")["slots-available"])
 
     def __exit__(self, *_: object) -> None:

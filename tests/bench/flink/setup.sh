@@ -76,7 +76,8 @@ install_iceberg() {
 # The JDBC connector names Flink 2.2, and works with 2.3.
 install_connectors() {
   need mvn
-  for artifact in org.apache.flink:flink-sql-avro-confluent-registry:"$VERSION" org.apache.flink:flink-connector-jdbc-{core,postgres}:4.1.0-2.2 org.postgresql:postgresql:42.7.15; do
+  for artifact in org.apache.flink:flink-sql-avro-confluent-registry:"$VERSION" org.apache.flink:flink-connector-jdbc-{core,postgres}:4.1.0-2.2 org.postgresql:postgresql:42.7.15 \
+    io.openlineage:openlineage-{java,sql-java}:1.32.0; do
     mvn -q -B dependency:copy -Dartifact="$artifact" -DoutputDirectory="$DIR/home/lib"
   done
   touch "$DIR/connectors"
