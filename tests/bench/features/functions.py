@@ -43,6 +43,8 @@ EXAMPLES = {
     "MAP_FROM_ARRAYS": "MAP_FROM_ARRAYS(words, ARRAY[v, g, v])",
     "POSITION": "POSITION('b' IN s)",
     "TRIM": "TRIM(BOTH 'a' FROM s)",
+    # Flink's variance of integers is not exact.
+    **{name: f"{name}(d)" for name in ("VAR_POP", "VAR_SAMP", "VARIANCE")},
 }
 # Their values differ between runs, so their columns get a name that the check skips.
 VOLATILE = re.compile(r"RAND|UUID|NOW|PROCTIME|CURRENT_|LOCALTIME")
