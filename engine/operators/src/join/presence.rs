@@ -11,6 +11,8 @@ use crate::state::{NONE, Side};
 pub struct Presence {
     /// Only the first right row of a key and the retraction of its last meet the key's left rows.
     skips_repeated: bool,
+    /// Each match renews a left row, which must outlive the retraction of the last. So a chunk's first row of a key meets them too.
+    renews: bool,
     /// For each row of the current right chunk: how many right rows its key has afterwards.
     pub counts: Vec<u32>,
 }
@@ -22,10 +24,9 @@ impl Presence {
             spec.right_keys.contains(&column) || field.name() == EXISTS_COLUMN
         });
         let is_plain = spec.condition.is_none() && spec.right_primary_key.is_empty();
-        // Each match renews a left row, which must outlive the retraction of the last.
-        let renews = spec.left_ttl_ms > 0 && spec.right_retracts;
         (spec.kind().is_filter() && is_plain && has_bare_keys).then(|| Self {
-            skips_repeated: spec.skips_repeated_keys && !renews,
+            skips_repeated: spec.skips_repeated_keys,
+            renews: spec.left_ttl_ms > 0 && spec.right_retracts,
             counts: Vec::new(),
         })
     }
@@ -36,6 +37,7 @@ impl Presence {
         self.counts = vec![0; chunk.slots.len()];
         let slots = chunk.slots.iter_mut().enumerate();
         for (row, slot) in slots.filter(|(_, slot)| **slot != NONE) {
+            let renews = self.renews && !by_slot.contains_key(&*slot);
             let count = by_slot.entry(*slot).or_insert_with(|| {
                 let mut stored = None;
                 side.of_key(*slot, chunk.now_ms, |entry, _| stored = Some(entry));
@@ -44,7 +46,7 @@ impl Presence {
             let (before, retracts) = (*count, chunk.batch.kind(row).is_retraction());
             *count = before.saturating_add_signed(if retracts { -1 } else { 1 });
             self.counts[row] = *count;
-            if self.skips_repeated && before.min(*count) > 0 {
+            if self.skips_repeated && !renews && before.min(*count) > 0 {
                 chunk.unpaired.push((row, std::mem::replace(slot, NONE)));
             }
         }

@@ -29,3 +29,25 @@ fn rows_of_a_job_without_a_time_to_live_get_a_whole_one() {
         assert_eq!(partners_at(START_MS + 1000), 0);
     }
 }
+
+#[test]
+fn repeated_keys_of_a_subquery_renew_their_rows() {
+    let keys = schema(&[("k", DataType::Int64)]);
+    let spec = v1::Join {
+        skips_repeated_keys: true,
+        left_ttl_ms: 1000,
+        ..spec(JoinKind::Semi, true)
+    };
+    let mut harness = Fixture::new(Kind::Join(spec), &[side(), keys.clone()], side()).open();
+    let mut changes_at = |now_ms, input, changes| {
+        (0..TICKS_OF_A_SEARCH).for_each(|_| harness.tick(now_ms).unwrap());
+        harness.push(input, changes).unwrap();
+        harness.finish_batch().unwrap();
+        harness.rows().unwrap()
+    };
+    assert!(changes_at(0, 0, rows("1 a\n2 b")).is_empty());
+    assert_eq!(changes_at(0, 1, parse(&keys, "1\n2")), ["+I 1 a", "+I 2 b"]);
+    assert!(changes_at(900, 1, parse(&keys, "1\n1\n2\n2")).is_empty());
+    let retractions = parse(&keys, &"-D 1\n-D 2\n".repeat(3));
+    assert_eq!(changes_at(1800, 1, retractions), ["-D 1 a", "-D 2 b"]);
+}
