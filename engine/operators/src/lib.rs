@@ -135,9 +135,7 @@ fn create_keyed(operator: &v1::Operator) -> Option<Result<Box<dyn Operator>>> {
 fn create_stateless(operator: &v1::Operator) -> Result<Box<dyn Operator>> {
     match &operator.kind {
         Some(Kind::Calc(spec)) => Ok(Box::new(Stateless::<calc::Calc>::new(spec.clone()))),
-        Some(Kind::WindowAssign(spec)) => Ok(Box::new(Stateless::<window_assign::Assigner>::new(
-            spec.clone(),
-        ))),
+        Some(Kind::WindowAssign(spec)) => Ok(window_assign::create(spec)),
         Some(Kind::ChangelogConversion(spec)) => Ok(Box::new(
             changelog_conversion::ChangelogConversionOperator::new(spec)?,
         )),

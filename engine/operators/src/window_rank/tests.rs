@@ -168,6 +168,21 @@ fn many_windows_keep_few_rows_in_memory_and_in_their_snapshots() {
 }
 
 #[test]
+fn evicted_windows_drop_their_displaced_rows_too() {
+    let mut harness = fixture(&spec(1, 3, false)).with_memory(30_000).open();
+    let mut most = 0;
+    for value in 0..300 {
+        let copies = lines(0..50, |window| format!("{value} 1 {window}"));
+        harness.push(0, rows(&copies)).unwrap();
+        most = most.max(stored(&mut harness));
+    }
+    assert!(most <= 50 * 20, "{most} entries");
+    let found = rows_until(&mut harness, i64::MAX);
+    let values = found.iter().map(|row| row.split(' ').nth(1).unwrap());
+    assert_eq!(Vec::from_iter(values), ["299", "298", "297"].repeat(50));
+}
+
+#[test]
 fn ties_and_late_rows_are_the_same_however_long_rows_stay_undivided() {
     for (last_of_equal, expected) in [(false, [0, 1]), (true, [299, 298])] {
         let spec = v1::WindowRank {

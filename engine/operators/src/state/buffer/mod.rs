@@ -99,8 +99,13 @@ impl BufferTable {
         let Some(window) = self.windows.get(&key).filter(|it| it.has_doubled(slack)) else {
             return Ok(());
         };
-        // Stored rows are pruned, too, by deleting them and adding them again.
-        if !window.is_spilled() && window.memory() <= limit {
+        // Stored rows are pruned, too, by deleting them and adding them again. Evicted ones are read only while there is room.
+        let room = (state.budget() / 2).saturating_sub(self.bytes);
+        let is_whole = match window.evicted_bytes() {
+            0 => window.memory() <= limit,
+            bytes => window.has_outgrown_pruning() && bytes <= room.min(limit),
+        };
+        if is_whole {
             let rows = self.take(key, state)?;
             self.add(key, rows);
         }

@@ -51,6 +51,10 @@ pub struct WindowRows {
     /// By key group: below this sequence number rows are in the state only.
     spilled: BTreeMap<KeyGroup, u64>,
     bytes: usize,
+    /// The memory of the rows that are in the state only, or `usize::MAX` if they have never been read.
+    evicted_bytes: usize,
+    /// The bytes that were left when the rows were last pruned with none of them evicted.
+    fewest_bytes: usize,
     /// The bytes that have arrived since the last [`Self::prune`], and those that it kept.
     unpruned: usize,
     kept: usize,
@@ -73,6 +77,16 @@ impl WindowRows {
         self.unpruned > bytes.max(self.kept)
     }
 
+    /// What reading the evicted rows takes.
+    pub fn evicted_bytes(&self) -> usize {
+        self.evicted_bytes
+    }
+
+    /// Whether so many rows are evicted that it pays to read and prune them.
+    pub fn has_outgrown_pruning(&self) -> bool {
+        self.evicted_bytes / 4 >= self.fewest_bytes
+    }
+
     /// Replaces the rows that no snapshot has by what `keep` selects. A result of more than `bytes` is not pruned again, because
     /// that copies it.
     pub fn prune(
@@ -91,6 +105,9 @@ impl WindowRows {
         self.batches.push(kept);
         let sizes = self.batches.iter().map(RecordBatch::get_array_memory_size);
         self.bytes = sizes.sum();
+        if !self.is_spilled() {
+            self.fewest_bytes = self.bytes;
+        }
         Ok(())
     }
 
@@ -110,6 +127,7 @@ impl WindowRows {
     pub fn spill(&mut self) {
         debug_assert_eq!(self.saved, self.batches.len(), "rows would be lost");
         self.spilled = self.sequences.clone();
+        self.evicted_bytes = self.evicted_bytes.saturating_add(self.bytes);
         self.batches = Vec::new();
         (self.saved, self.frozen, self.settled, self.bytes) = (0, 0, 0, 0);
     }
@@ -118,6 +136,7 @@ impl WindowRows {
     pub fn add_stored(&mut self, group: KeyGroup, next: u64) {
         self.sequences.insert(group, next);
         self.spilled.insert(group, next);
+        self.evicted_bytes = usize::MAX;
     }
 
     /// Some rows are in the state only.
