@@ -19,8 +19,9 @@ use crate::page::MAX_PAGE_BYTES;
 use crate::window::is_complete;
 use crate::window_rank::ranking::Ranking;
 
-/// After idleness, downstream watermarks may not wait for this subtask, so rows must not wait for its own watermark alone.
 const HELD_MS: i64 = 1000;
+/// After idleness, downstream watermarks ignore this subtask until its own has caught up. For this long, no row waits.
+const CATCHING_UP_MS: i64 = 10_000;
 /// Waiting rows are ranked again with every batch.
 const HELD_ROWS: usize = 1024;
 const HELD_BYTES: usize = 1 << 20;
@@ -35,6 +36,8 @@ pub(super) struct RankedAssigner {
     held: Option<Held>,
     /// By the clock. After a restore, any row may be late until the first watermark.
     watermark_ms: i64,
+    /// When rows may wait again. `None` while the input is idle.
+    holds_from_ms: Option<i64>,
 }
 
 struct Held {
@@ -96,6 +99,7 @@ impl RankedAssigner {
             selector: None,
             held: None,
             watermark_ms: i64::MIN,
+            holds_from_ms: Some(i64::MIN),
         }
     }
 
@@ -107,6 +111,11 @@ impl RankedAssigner {
     fn release(&mut self, context: &mut Context<'_>, is_due: impl Fn(&Held) -> bool) -> Result<()> {
         let held = self.held.take_if(|held| is_due(held));
         held.map_or(Ok(()), |held| self.assigner.process(0, held.rows, context))
+    }
+
+    fn emit_all(&mut self, context: &mut Context<'_>) -> Result<()> {
+        self.release(context, |_| true)?;
+        self.assigner.idle(context)
     }
 }
 
@@ -132,7 +141,9 @@ impl Operator for RankedAssigner {
         let (rows, first_end_ms) =
             self.selector()?
                 .select(&batch, context.now_ms, self.watermark_ms)?;
-        let Some(first_end_ms) = first_end_ms else {
+        let caught_up_ms = context.now_ms.saturating_add(CATCHING_UP_MS);
+        let holds = context.now_ms >= *self.holds_from_ms.get_or_insert(caught_up_ms);
+        let Some(first_end_ms) = first_end_ms.filter(|_| holds) else {
             return self.assigner.process(0, rows, context);
         };
         self.held = Some(Held {
@@ -170,12 +181,12 @@ impl Operator for RankedAssigner {
     }
 
     fn idle(&mut self, context: &mut Context<'_>) -> Result<()> {
-        self.release(context, |_| true)?;
-        self.assigner.idle(context)
+        self.holds_from_ms = None;
+        self.emit_all(context)
     }
 
     fn snapshot(&mut self, _: CheckpointId, context: &mut Context<'_>) -> Result<SnapshotPart> {
-        self.idle(context).map(|()| SnapshotPart::default())
+        self.emit_all(context).map(|()| SnapshotPart::default())
     }
 }
 
@@ -264,6 +275,17 @@ mod tests {
             assert_eq!(copied(&mut harness), [""; 0]);
             release(&mut harness).unwrap();
             assert_eq!(copied(&mut harness), ["98", "99"]);
+        }
+    }
+
+    #[test]
+    fn no_row_waits_soon_after_idleness() {
+        let mut harness = open();
+        harness.idle().unwrap();
+        for (now_ms, a, expected) in [(50_000, 1, 1), (59_999, 2, 1), (60_000, 3, 0)] {
+            harness.tick(now_ms).unwrap();
+            harness.push(0, rows([(a, 0, 20)])).unwrap();
+            assert_eq!(copied(&mut harness).len(), expected);
         }
     }
 
