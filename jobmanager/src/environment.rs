@@ -20,26 +20,7 @@ pub struct Environment {
     pub is_embedded: bool,
 }
 
-impl Environment {
-    pub fn new(
-        config: &Config,
-        connectors: ConnectorRegistry,
-        threads: Threads,
-        is_embedded: bool,
-    ) -> Self {
-        Self {
-            cluster_id: config.cluster_id.clone(),
-            config: config.clone(),
-            s3: config.s3.clone(),
-            connectors,
-            clock: Clock::System,
-            threads,
-            is_embedded,
-        }
-    }
-}
-
 /// Converts a configured duration, and leaves room to add to it.
 pub fn signed_ms(milliseconds: u64) -> i64 {
-    i64::try_from(milliseconds).unwrap_or(i64::MAX / 4)
+    milliseconds.min(i64::MAX as u64 / 4) as i64
 }

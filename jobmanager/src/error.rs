@@ -18,7 +18,7 @@ pub enum JobManagerError {
     },
     /// Raft's log, thread or network.
     #[error(transparent)]
-    Raft(#[from] crate::raft::node::StartError),
+    Raft(#[from] crate::raft::node::NodeError),
     /// Certificates, tokens or roles.
     #[error(transparent)]
     Access(#[from] weir_access::AccessError),

@@ -26,13 +26,13 @@ pub struct Layers {
     pub monitor: Arc<Monitor>,
 }
 
-/// Owns the tasks of one term.
-struct Leadership {
-    layers: Arc<Layers>,
-}
-
-impl Leadership {
-    fn begin(env: Arc<Environment>, raft: RaftHandle, connections: Connections, term: u64) -> Self {
+impl Layers {
+    fn begin(
+        env: Arc<Environment>,
+        raft: RaftHandle,
+        connections: Connections,
+        term: u64,
+    ) -> Arc<Self> {
         let has_peers = env.config.jobmanager.peers.len() > 1;
         let runtime = env.threads.leader_runtime(has_peers);
         let term = Arc::new(Term::new(raft, term, env.clock.clone(), runtime));
@@ -42,7 +42,7 @@ impl Leadership {
         cluster.start();
         let applications = Applications::start(Arc::clone(&jobs));
         let monitor = Monitor::start(Arc::clone(&applications));
-        let layers = Arc::new(Layers {
+        Arc::new(Self {
             env,
             term,
             storage,
@@ -50,13 +50,12 @@ impl Leadership {
             jobs,
             applications,
             monitor,
-        });
-        Self { layers }
+        })
     }
 
-    async fn end(self) {
-        self.layers.term.end().await;
-        self.layers.jobs.close();
-        self.layers.cluster.close();
+    async fn end(&self) {
+        self.term.end().await;
+        self.jobs.close();
+        self.cluster.close();
     }
 }

@@ -32,14 +32,8 @@ use weir_proto::v1::sql_service_server::SqlServiceServer;
 use weir_provisioner::Backend;
 use weir_session::SqlApi;
 
-use crate::api::applications::ApplicationApi;
-use crate::api::catalog_service::Catalogs;
-use crate::api::control_service::ControlService;
+use crate::api::Api;
 use crate::api::forward::Forwarding;
-use crate::api::inspect_service::Inspector;
-use crate::api::job_service::JobApi;
-use crate::api::monitor_service::MonitorApi;
-use crate::api::presence_service::PresenceService;
 use crate::api::program_service::Programs;
 use crate::api::raft_service::RaftService;
 use crate::api::results::Results;
@@ -72,7 +66,6 @@ pub struct JobManager;
 /// A running job manager. To be ended by [`shutdown`](Self::shutdown).
 pub struct JobManagerHandle {
     address: SocketAddr,
-    advertised: String,
     node: RaftNode,
     raft: RaftHandle,
     leader: Leader,
@@ -134,10 +127,10 @@ impl JobManager {
         let settings = &config.jobmanager;
         let (address, access, log, threads) = (host.address, host.access, host.log, host.threads);
         let peers = members(settings, address)?;
-        let advertised = match peers.get(&settings.id) {
-            Some(own) => own.clone(),
-            None => advertised(settings, address),
-        };
+        let advertised = peers
+            .get(&settings.id)
+            .cloned()
+            .unwrap_or_else(|| advertised(settings, address));
         let who = Who {
             cluster_id: config.cluster_id.clone(),
             id: settings.id,
@@ -156,7 +149,15 @@ impl JobManager {
         };
         let has_state = log.has_state();
         let (node, raft) = RaftNode::start(log, who, links.clone())?;
-        let env = Arc::new(Environment::new(&config, connectors, threads, is_embedded));
+        let env = Arc::new(Environment {
+            cluster_id: config.cluster_id.clone(),
+            config: config.clone(),
+            s3: config.s3.clone(),
+            connectors,
+            clock: Clock::System,
+            threads,
+            is_embedded,
+        });
         let cooldown = Duration::from_millis(settings.step_down_cooldown_ms);
         let connections = Connections {
             links: links.clone(),
@@ -179,40 +180,17 @@ impl JobManager {
         let departure = Departure::new(leader.clone(), raft.clone(), links.clone());
         let results = Arc::new(Results::new(&advertised, stop.clone()));
         let api = LocalApi::default();
-        let services = Services {
-            raft: RaftService {
-                cluster_id: config.cluster_id.clone(),
-                raft: raft.clone(),
-            },
-            control: ControlService {
-                cluster_id: config.cluster_id.clone(),
-                leader: leader.clone(),
-                heartbeat_interval_ms: settings.heartbeat_interval_ms,
-                reach: Arc::clone(&connections.reach),
-            },
-            presence: PresenceService {
-                env,
-                raft: raft.clone(),
-                connections,
-                leader: leader.clone(),
-                departure: departure.clone(),
-            },
-            jobs: JobApi {
-                cluster_id: config.cluster_id.clone(),
-                leader: leader.clone(),
-                job_defaults: config.job_defaults.clone(),
-                advertised: advertised.clone(),
-                results: Arc::clone(&results),
-            },
-            sql: crate::api::sql_sessions::service(
-                leader.clone(),
-                api.clone(),
-                &config,
-                connectors,
-            ),
+        let sql =
+            crate::api::sql_sessions::service(leader.clone(), api.clone(), &config, connectors);
+        let services = Api {
+            env,
+            raft: raft.clone(),
+            connections,
+            leader: leader.clone(),
+            departure: departure.clone(),
             results,
         };
-        let routes = services.routes(&links)?;
+        let routes = routes(&Arc::new(services), sql)?;
         let server = serve(routes, host.incoming, &access, &api, &stop);
         tracing::info!(%address, cluster = %config.cluster_id, id = settings.id, "job manager started");
         if alone {
@@ -227,7 +205,6 @@ impl JobManager {
         }
         Ok(JobManagerHandle {
             address,
-            advertised,
             node,
             raft,
             leader,
@@ -290,80 +267,57 @@ static REFLECTION: LazyLock<Result<Routes, tonic_reflection::server::Error>> =
             .map(Routes::new)
     });
 
-struct Services {
-    raft: RaftService,
-    control: ControlService,
-    presence: PresenceService,
-    jobs: JobApi,
-    sql: SqlApi,
-    results: Arc<Results>,
-}
-
-impl Services {
-    fn routes(self, links: &Links) -> Result<Routes, JobManagerError> {
-        let reflection = REFLECTION
-            .as_ref()
-            .map_err(|error| JobManagerError::Server(error.to_string()))?;
-        let (_, health) = tonic_health::server::health_reporter();
-        let bytes = limits::CONTROL_MESSAGE_BYTES;
-        let raft = &self.raft.raft;
-        let leader = self.jobs.leader.clone();
-        let catalogs =
-            CatalogServiceServer::new(Catalogs { leader }).max_decoding_message_size(bytes);
-        let catalogs = Forwarding::new(catalogs, raft.clone(), links.clone());
-        let leader = self.jobs.leader.clone();
-        let applications = ApplicationServiceServer::new(ApplicationApi { leader })
-            .max_decoding_message_size(bytes)
-            .max_encoding_message_size(bytes);
-        let applications = Forwarding::new(RowValues(applications), raft.clone(), links.clone());
-        let programs = ProgramServiceServer::new(Programs::new(self.jobs.leader.clone()))
-            .max_decoding_message_size(Programs::REQUEST_BYTES_MAX)
-            .max_encoding_message_size(bytes);
-        let programs = Forwarding::new(programs, raft.clone(), links.clone());
-        let leader = self.jobs.leader.clone();
-        let monitor = MonitorServiceServer::new(MonitorApi { leader })
-            .max_decoding_message_size(bytes)
-            .max_encoding_message_size(bytes);
-        let monitor = Forwarding::new(RowValues(monitor), raft.clone(), links.clone());
-        let leader = self.jobs.leader.clone();
-        let inspect = InspectServiceServer::new(Inspector { leader });
-        let inspect = Forwarding::new(RowValues(inspect), raft.clone(), links.clone());
-        let sql = SqlServiceServer::new(self.sql)
-            .max_decoding_message_size(bytes)
-            .max_encoding_message_size(limits::EXCHANGE_MESSAGE_BYTES);
-        let sql = Forwarding::new(sql, raft.clone(), links.clone());
-        let jobs = JobServiceServer::new(self.jobs)
-            .max_decoding_message_size(bytes)
-            // Rows of a query are among its answers.
-            .max_encoding_message_size(limits::EXCHANGE_MESSAGE_BYTES);
-        let jobs = Forwarding::new(RowValues(jobs), raft.clone(), links.clone());
-        let routes = reflection
-            .clone()
-            .add_service(health)
-            .add_service(PresenceServer::new(self.presence))
-            .add_service(
-                RaftTransportServer::new(self.raft)
-                    .max_decoding_message_size(bytes)
-                    .max_encoding_message_size(bytes),
-            )
-            .add_service(
-                JobManagerControlServer::new(self.control)
-                    .max_decoding_message_size(bytes)
-                    .max_encoding_message_size(bytes),
-            )
-            .add_service(jobs)
-            .add_service(applications)
-            .add_service(catalogs)
-            .add_service(programs)
-            .add_service(monitor)
-            .add_service(inspect)
-            .add_service(sql)
-            .add_service(
-                ResultServiceServer::from_arc(self.results)
-                    .max_decoding_message_size(limits::EXCHANGE_MESSAGE_BYTES),
-            );
-        Ok(routes.prepare())
-    }
+fn routes(api: &Arc<Api>, sql: SqlApi) -> Result<Routes, JobManagerError> {
+    let reflection = REFLECTION
+        .as_ref()
+        .map_err(|error| JobManagerError::Server(error.to_string()))?;
+    let (_, health) = tonic_health::server::health_reporter();
+    let bytes = limits::CONTROL_MESSAGE_BYTES;
+    let transport = RaftService {
+        cluster_id: api.env.cluster_id.clone(),
+        raft: api.raft.clone(),
+    };
+    let transport = RaftTransportServer::new(transport)
+        .max_decoding_message_size(bytes)
+        .max_encoding_message_size(bytes);
+    let control = JobManagerControlServer::from_arc(Arc::clone(api))
+        .max_decoding_message_size(bytes)
+        .max_encoding_message_size(bytes);
+    let catalogs = CatalogServiceServer::from_arc(Arc::clone(api)).max_decoding_message_size(bytes);
+    let applications = ApplicationServiceServer::from_arc(Arc::clone(api))
+        .max_decoding_message_size(bytes)
+        .max_encoding_message_size(bytes);
+    let programs = ProgramServiceServer::new(Programs::new(api.leader.clone()))
+        .max_decoding_message_size(Programs::REQUEST_BYTES_MAX)
+        .max_encoding_message_size(bytes);
+    let monitor = MonitorServiceServer::from_arc(Arc::clone(api))
+        .max_decoding_message_size(bytes)
+        .max_encoding_message_size(bytes);
+    let inspect = InspectServiceServer::from_arc(Arc::clone(api));
+    let sql = SqlServiceServer::new(sql)
+        .max_decoding_message_size(bytes)
+        .max_encoding_message_size(limits::EXCHANGE_MESSAGE_BYTES);
+    let jobs = JobServiceServer::from_arc(Arc::clone(api))
+        .max_decoding_message_size(bytes)
+        // Rows of a query are among its answers.
+        .max_encoding_message_size(limits::EXCHANGE_MESSAGE_BYTES);
+    let results = ResultServiceServer::from_arc(Arc::clone(&api.results))
+        .max_decoding_message_size(limits::EXCHANGE_MESSAGE_BYTES);
+    let routes = reflection
+        .clone()
+        .add_service(health)
+        .add_service(PresenceServer::from_arc(Arc::clone(api)))
+        .add_service(transport)
+        .add_service(control)
+        .add_service(Forwarding::new(RowValues(jobs), api))
+        .add_service(Forwarding::new(RowValues(applications), api))
+        .add_service(Forwarding::new(catalogs, api))
+        .add_service(Forwarding::new(programs, api))
+        .add_service(Forwarding::new(RowValues(monitor), api))
+        .add_service(Forwarding::new(RowValues(inspect), api))
+        .add_service(Forwarding::new(sql, api))
+        .add_service(results);
+    Ok(routes.prepare())
 }
 
 /// Serves the same services, behind the same access layer, to the network and to this process.
@@ -392,7 +346,7 @@ impl JobManagerHandle {
 
     /// HOST:PORT under which others reach it.
     pub fn advertised(&self) -> &str {
-        &self.advertised
+        &self.raft.own().address
     }
 
     /// The API for callers in this process, such as the HTTP gateway.
@@ -447,7 +401,7 @@ impl JobManagerHandle {
     pub async fn shutdown(mut self) {
         // An orderly change of leader takes less than an election.
         if self.departure.needs_successor() {
-            self.raft.yield_leadership(YIELD_TIMEOUT).await;
+            self.raft.yield_to(None, YIELD_TIMEOUT).await;
         }
         self.stop.cancel();
         self.tasks.close();

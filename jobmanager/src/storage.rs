@@ -21,7 +21,7 @@ use holds::Holds;
 pub struct Storage {
     pub env: Arc<Environment>,
     pub term: Arc<Term>,
-    backups: Backups,
+    pub backups: Backups,
     /// Locked after the view of the log.
     holds: Mutex<Holds>,
     task_managers: Mutex<Locality>,
@@ -38,16 +38,6 @@ impl Storage {
         });
         storage.term.spawn(backup::run(Arc::clone(&storage)));
         storage
-    }
-
-    /// Describes the cluster that has taken a directory from this one.
-    pub fn taken_by(&self, directory: &str) -> Option<String> {
-        self.backups.taken_by(directory)
-    }
-
-    /// The time since the storage last confirmed that this cluster owns the directory.
-    pub fn unconfirmed_for(&self, directory: &str) -> std::time::Duration {
-        self.backups.unconfirmed_for(directory)
     }
 
     /// Keeps a checkpoint or savepoint for a query of its state. Call it while the view that has the path is locked.

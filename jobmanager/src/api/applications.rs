@@ -14,37 +14,28 @@ use std::time::Duration;
 
 use tonic::{Request, Response, Status};
 use weir_access::Principal;
-use weir_application::reconcile::{self, Command, RecordExt as _, Refusal, VersionExt as _};
+use weir_application::reconcile::{self, Accepted, Command, RecordExt as _, VersionExt as _};
 use weir_application::spec;
 use weir_application::spec::SpecError;
 use weir_common::problem::Problem;
+use weir_planning::files::Artifacts;
 use weir_planning::storage::load_plan;
 use weir_proto::v1;
 use weir_proto::v1::application_service_server::ApplicationService;
 
-use super::{errors, request_id};
-use crate::api::errors::propose_status;
+use super::errors::planning_status;
+use super::{Answer, Api, request_id};
 use crate::api::errors::{check_snapshot_name, refused};
-use crate::api::job_service::current;
-use crate::api::visibility::check_application;
+
+use crate::api::visibility::{check_application, visible_application};
 use crate::application;
-use crate::job::programs::Uploads;
 use crate::job::states::check_drainable;
 use crate::leadership::Layers;
-use crate::leadership::leader::Leader;
 use crate::storage::files::StorageError;
 
 const MAX_WAIT: Duration = Duration::from_secs(30);
 /// A long poll also looks this often, for log lines and for the end of the leadership.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-
-type Answer<T> = Result<Response<T>, Status>;
-
-/// The service on any job manager. Only the leader answers.
-pub struct ApplicationApi {
-    /// Who leads.
-    pub leader: Leader,
-}
 
 /// A call that changes an application.
 struct Call {
@@ -58,13 +49,6 @@ struct Call {
 impl Call {
     fn find(&self) -> Result<Arc<v1::ApplicationRecord>, Status> {
         find(&self.leader, &self.caller, &self.name)
-    }
-
-    fn requiring(self, precondition: Option<v1::Precondition>) -> Self {
-        Self {
-            precondition,
-            ..self
-        }
     }
 
     /// Whether the request has begun an operation before. If not, its precondition must hold.
@@ -95,33 +79,37 @@ impl Call {
         check_drainable(&graph).map_err(|refusal| Status::failed_precondition(refusal.to_string()))
     }
 
-    fn uploads(&self) -> Result<Uploads, Problem> {
-        Ok(Uploads::of(&self.leader.storage, &self.caller)?)
-    }
-
-    fn request(&self, command: Command) -> reconcile::Request {
-        reconcile::Request {
+    /// Changes a record: the application's, or the one that has a standalone snapshot.
+    async fn submit(
+        &self,
+        record: &str,
+        command: Command,
+        artifacts: Option<Artifacts>,
+    ) -> Result<Accepted, Status> {
+        let request = reconcile::Request {
             request_id: self.request_id.clone(),
             requested_by: self.caller.name.clone(),
             reason: String::new(),
             precondition: self.precondition.clone(),
             command,
-        }
+        };
+        let authorize =
+            |record: &v1::ApplicationRecord| Ok(check_application(&self.caller, record)?);
+        let applications = &self.leader.applications;
+        Ok(application::submit(applications, record, request, artifacts, authorize).await?)
     }
 
     async fn send(&self, command: Command) -> Result<Option<v1::ApplicationOperation>, Status> {
-        Ok(snapshots::send(self, &self.name, command).await?.operation)
+        Ok(self.submit(&self.name, command, None).await?.operation)
     }
 }
 
-impl ApplicationApi {
+impl Api {
     async fn call(&self, caller: Principal, name: &str, request_id: &str) -> Result<Call, Status> {
         check_application_name(name)?;
         request_id::check_length(request_id)?;
-        let leader = current(&self.leader).await?;
-        application::follow_ended_job(&leader.applications, name)
-            .await
-            .map_err(|error| propose_status(&error))?;
+        let leader = self.current().await?;
+        application::follow_ended_job(&leader.applications, name).await?;
         Ok(Call {
             leader,
             name: name.to_owned(),
@@ -138,7 +126,7 @@ impl ApplicationApi {
         mut look: impl FnMut(&Layers) -> Result<(T, bool), Status>,
     ) -> Answer<T> {
         let deadline = tokio::time::Instant::now() + Duration::from_millis(wait_ms).min(MAX_WAIT);
-        let mut changes = current(&self.leader).await?.applications.changes();
+        let mut changes = self.current().await?.applications.changes();
         loop {
             let (answer, is_ready) = look(&*self.leader.get()?)?;
             let now = tokio::time::Instant::now();
@@ -158,13 +146,16 @@ impl ApplicationApi {
 macro_rules! conditional_call {
     ($api:ident, $request:ident) => {{
         let (caller, request) = open($request)?;
-        let call = $api.call(caller, &request.name, &request.request_id);
-        (call.await?.requiring(request.precondition.clone()), request)
+        let mut call = $api
+            .call(caller, &request.name, &request.request_id)
+            .await?;
+        call.precondition.clone_from(&request.precondition);
+        (call, request)
     }};
 }
 
 #[tonic::async_trait]
-impl ApplicationService for ApplicationApi {
+impl ApplicationService for Api {
     async fn deploy_application(
         &self,
         request: Request<v1::DeployApplicationRequest>,
@@ -172,8 +163,8 @@ impl ApplicationService for ApplicationApi {
         let (caller, mut request) = open(request)?;
         let spec = request.spec.take();
         let spec = spec.ok_or_else(|| Status::invalid_argument("spec: the field is required"))?;
-        let call = self.call(caller, &spec.name, &request.request_id).await?;
-        let call = call.requiring(request.precondition.take());
+        let mut call = self.call(caller, &spec.name, &request.request_id).await?;
+        call.precondition = request.precondition.take();
         deploy::deploy(&call, spec, request)
             .await
             .map(Response::new)
@@ -183,8 +174,7 @@ impl ApplicationService for ApplicationApi {
         &self,
         request: Request<v1::InferTableRequest>,
     ) -> Answer<v1::InferTableResponse> {
-        let (caller, request) = open(request)?;
-        let leader = current(&self.leader).await?;
+        let (leader, caller, request) = self.open(request).await?;
         let response = trial::infer_table(&leader, &caller, request).await?;
         Ok(Response::new(response))
     }
@@ -193,8 +183,7 @@ impl ApplicationService for ApplicationApi {
         &self,
         request: Request<v1::TestScriptRequest>,
     ) -> Answer<v1::TestScriptResponse> {
-        let (caller, request) = open(request)?;
-        let leader = current(&self.leader).await?;
+        let (leader, caller, request) = self.open(request).await?;
         let response = trial::test_script(&leader, &caller, request).await?;
         Ok(Response::new(response))
     }
@@ -260,7 +249,7 @@ impl ApplicationService for ApplicationApi {
         let context = application::planning::context(&call.leader.applications, Some(&record));
         weir_planning::ledger::check_deletion(context, &record, &request)
             .await
-            .map_err(errors::planning_status)?;
+            .map_err(planning_status)?;
         snapshots::check_room_for_remainder(&call.leader, &call.name)?;
         let keep_snapshots = request.keep_snapshots;
         snapshots::check_not_borrowed(&call.leader, &call.name, keep_snapshots).await?;
@@ -270,12 +259,9 @@ impl ApplicationService for ApplicationApi {
                     "drop_replication_slots cannot be combined with a precondition, or with keep_snapshots, because no snapshot can be restored without its slots",
                 ));
             }
-            Box::pin(application::planning::drop_replication_slots(
-                &call.leader.applications,
-                &record,
-            ))
-            .await
-            .map_err(errors::planning_status)?;
+            let dropped =
+                application::planning::drop_replication_slots(&call.leader.applications, &record);
+            Box::pin(dropped).await.map_err(planning_status)?;
         }
         let operation = call.send(Command::Delete { keep_snapshots }).await?;
         Ok(Response::new(v1::DeleteApplicationResponse { operation }))
@@ -314,8 +300,8 @@ impl ApplicationService for ApplicationApi {
         request: Request<v1::UpdateMetadataRequest>,
     ) -> Answer<v1::UpdateMetadataResponse> {
         let (caller, request) = open(request)?;
-        let call = self.call(caller, &request.name, "").await?;
-        let call = call.requiring(request.precondition.clone());
+        let mut call = self.call(caller, &request.name, "").await?;
+        call.precondition.clone_from(&request.precondition);
         snapshots::update_metadata(&call, request).await?;
         Ok(Response::new(v1::UpdateMetadataResponse {}))
     }
@@ -365,8 +351,7 @@ impl ApplicationService for ApplicationApi {
         &self,
         request: Request<v1::RecoverApplicationsRequest>,
     ) -> Answer<v1::RecoverApplicationsResponse> {
-        let (caller, request) = open(request)?;
-        let leader = current(&self.leader).await?;
+        let (leader, caller, request) = self.open(request).await?;
         let recovered =
             application::recovery::on_request(&leader.applications, &request, &caller.name);
         Ok(Response::new(recovered.await?))
@@ -376,8 +361,7 @@ impl ApplicationService for ApplicationApi {
         &self,
         request: Request<v1::ListStandaloneSnapshotsRequest>,
     ) -> Answer<v1::ListStandaloneSnapshotsResponse> {
-        let (caller, request) = open(request)?;
-        let leader = current(&self.leader).await?;
+        let (leader, caller, request) = self.open(request).await?;
         let listed = snapshots::list_standalone(&leader, &caller, &request.snapshot).await;
         Ok(Response::new(listed))
     }
@@ -386,18 +370,13 @@ impl ApplicationService for ApplicationApi {
         &self,
         request: Request<v1::ListApplicationsRequest>,
     ) -> Answer<v1::ListApplicationsResponse> {
-        let (caller, request) = open(request)?;
-        let listed = read::list(
-            &*current(&self.leader).await?,
-            &caller,
-            request.with_target_versions,
-        );
+        let (leader, caller, request) = self.open(request).await?;
+        let listed = read::list(&leader, &caller, request.with_target_versions);
         Ok(Response::new(listed))
     }
 
     async fn get_code(&self, request: Request<v1::GetCodeRequest>) -> Answer<v1::GetCodeResponse> {
-        let (caller, request) = open(request)?;
-        let leader = current(&self.leader).await?;
+        let (leader, caller, request) = self.open(request).await?;
         let record = find(&leader, &caller, &request.name)?;
         let code = read::code(&leader, &record, request.version, &caller).await;
         code.map(Response::new)
@@ -407,8 +386,7 @@ impl ApplicationService for ApplicationApi {
         &self,
         request: Request<v1::GetApplicationRequest>,
     ) -> Answer<v1::GetApplicationResponse> {
-        let (caller, request) = open(request)?;
-        let leader = current(&self.leader).await?;
+        let (leader, caller, request) = self.open(request).await?;
         let record = find(&leader, &caller, &request.name)?;
         let mut details = read::details(&leader, &record, &caller);
         if request.with_replication_slots {
@@ -423,15 +401,10 @@ impl ApplicationService for ApplicationApi {
         &self,
         request: Request<v1::GetHistoryRequest>,
     ) -> Answer<v1::GetHistoryResponse> {
-        let (caller, request) = open(request)?;
-        let leader = current(&self.leader).await?;
+        let (leader, caller, request) = self.open(request).await?;
         let record = find(&leader, &caller, &request.name)?;
-        Ok(Response::new(read::history(
-            &leader,
-            &record,
-            request.compare_with,
-            &caller,
-        )))
+        let history = read::history(&leader, &record, request.compare_with, &caller);
+        Ok(Response::new(history))
     }
 
     async fn get_operation(
@@ -450,12 +423,10 @@ impl ApplicationService for ApplicationApi {
         &self,
         request: Request<v1::ListSnapshotsRequest>,
     ) -> Answer<v1::ListSnapshotsResponse> {
-        let leader = current(&self.leader).await?;
-        let mut snapshots = find(&leader, &Principal::of(&request)?, &request.get_ref().name)?
-            .snapshots
-            .clone();
+        let (leader, caller, request) = self.open(request).await?;
+        let mut snapshots = find(&leader, &caller, &request.name)?.snapshots.clone();
         for snapshot in &mut snapshots {
-            leader.applications.exports().add_progress(snapshot);
+            leader.applications.exports.add_progress(snapshot);
         }
         Ok(Response::new(v1::ListSnapshotsResponse { snapshots }))
     }
@@ -485,9 +456,7 @@ fn find(
     name: &str,
 ) -> Result<Arc<v1::ApplicationRecord>, Status> {
     check_application_name(name)?;
-    let record = leader.term.view().application(name);
-    let record = record.ok_or_else(|| refused(Refusal::NoApplication(name.to_owned())))?;
-    check_application(caller, &record).map(|()| record)
+    visible_application(&leader.term.view(), caller, name)
 }
 
 fn check_application_name(name: &str) -> Result<(), Status> {

@@ -6,36 +6,28 @@
 use std::sync::Arc;
 
 use tonic::{Request, Response, Status};
-use weir_access::{Principal, Role};
+use weir_access::Role;
 use weir_proto::v1;
 use weir_proto::v1::catalog_service_server::CatalogService;
 use weir_proto::v1::meta_command::Command;
 
-use super::Answer;
-use crate::api::errors::propose_status;
-use crate::api::job_service::current;
+use super::{Answer, Api};
+
 use crate::job::planning::is_shown;
 use crate::leadership::Layers;
-use crate::leadership::leader::Leader;
 use crate::raft::meta::catalog::{self, UpdateError};
 
-/// Answers on the leader. Followers relay their calls.
-pub struct Catalogs {
-    pub leader: Leader,
-}
-
 #[tonic::async_trait]
-impl CatalogService for Catalogs {
+impl CatalogService for Api {
     async fn get_catalog(
         &self,
         request: Request<v1::GetCatalogRequest>,
     ) -> Answer<v1::GetCatalogResponse> {
-        let caller = Principal::of(&request)?;
-        let leader = current(&self.leader).await?;
+        let (leader, caller, request) = self.open(request).await?;
         let record = Arc::clone(&leader.term.view().catalog);
         let redacted = !caller.has_role(Role::Operator) || caller.is_limited();
         let mut entries: Vec<v1::CatalogEntry> =
-            match request.get_ref().known_revision == Some(record.revision) {
+            match request.known_revision == Some(record.revision) {
                 true => Vec::new(),
                 false if redacted => record
                     .entries
@@ -62,8 +54,7 @@ impl CatalogService for Catalogs {
         &self,
         request: Request<v1::UpdateCatalogRequest>,
     ) -> Answer<v1::UpdateCatalogResponse> {
-        let leader = current(&self.leader).await?;
-        let (caller, request) = (Principal::of(&request)?, request.into_inner());
+        let (leader, caller, request) = self.open(request).await?;
         let mut names = request.changes.iter().map(|change| &change.name);
         if let Some(name) = names.find(|name| !is_shown(&leader.jobs, &caller.profiles, name)) {
             return Err(Status::permission_denied(format!(
@@ -86,7 +77,7 @@ impl CatalogService for Catalogs {
             if let Err(error) = proposed
                 && is_pending(&leader, &command)?
             {
-                return Err(propose_status(&error));
+                return Err(error.into());
             }
         }
         let revision = command.expected_revision + 1;

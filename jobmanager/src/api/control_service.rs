@@ -2,8 +2,6 @@
 
 mod sender;
 
-use std::sync::Arc;
-
 use tonic::{Request, Response, Status};
 use weir_common::ids::AttemptId;
 use weir_common::metric_names;
@@ -11,14 +9,12 @@ use weir_proto::v1;
 use weir_proto::v1::job_manager_control_server::JobManagerControl;
 
 use self::sender::Sender;
-use super::Answer;
-use super::raft_service::check_cluster;
+use super::{Answer, Api};
+
 use crate::checkpoint::coordinator::Event;
-use crate::cluster::reachability::Reach;
 use crate::job::JobHandle;
 use crate::job::action::Input;
 use crate::leadership::Layers;
-use crate::leadership::leader::Leader;
 use crate::monitor::applications::append_job_lines;
 use crate::raft::meta::version::{PREVIOUS_JOB_GRAPH_VERSION, PREVIOUS_RELEASE};
 
@@ -34,26 +30,14 @@ fn no_subtask() -> Status {
     )
 }
 
-/// See the file's head.
-pub struct ControlService {
-    /// Name of the cluster.
-    pub cluster_id: String,
-    /// Who leads.
-    pub leader: Leader,
-    /// How often task managers are to report.
-    pub heartbeat_interval_ms: u64,
-    /// Records which task managers reach this process.
-    pub reach: Arc<Reach>,
-}
-
 #[tonic::async_trait]
-impl JobManagerControl for ControlService {
+impl JobManagerControl for Api {
     async fn register_task_manager(
         &self,
         request: Request<v1::RegisterTaskManagerRequest>,
     ) -> Answer<v1::RegisterTaskManagerResponse> {
         let (sender, mut request) = (Sender::of(&request), request.into_inner());
-        check_cluster(&self.cluster_id, &request.cluster_id, "task manager")?;
+        self.check_cluster(&request.cluster_id, "task manager")?;
         if request.task_manager_id.is_empty() || request.address.is_empty() {
             return Err(Status::invalid_argument(
                 "a task manager needs an id and an address",
@@ -72,7 +56,7 @@ impl JobManagerControl for ControlService {
                 weir_proto::WEIR_VERSION
             )));
         }
-        self.reach.called_by(&request.task_manager_id);
+        self.connections.reach.called_by(&request.task_manager_id);
         let leader = self.leader.get()?;
         let cluster_identity = check_identity(&leader, &request.cluster_identity)?;
         sender.check_registration(&leader, &request)?;
@@ -82,23 +66,21 @@ impl JobManagerControl for ControlService {
             .retain(|attempt| may_report(&attempt.job_id));
         let replaced = leader.cluster.register(&request);
         leader.jobs.lost(&replaced);
-        leader.jobs.heard(
-            &request.task_manager_id,
-            &request.address,
-            &request.running,
-            may_report,
-        );
+        let id = &request.task_manager_id;
+        leader
+            .jobs
+            .heard(id, &request.address, &request.running, may_report);
         leader.cluster.until_called(&request.task_manager_id).await;
         tracing::info!(
             task_manager = %request.task_manager_id, address = %request.address, slots = request.slots,
             version = %request.version,
             "task manager registered"
         );
-        let stale = stale(&leader, &request.task_manager_id, &request.running);
+        let stale = stale(&leader, id, &request.running);
         Ok(Response::new(v1::RegisterTaskManagerResponse {
             leader_term: leader.term.number,
             cluster_identity,
-            heartbeat_interval_ms: self.heartbeat_interval_ms,
+            heartbeat_interval_ms: self.env.config.jobmanager.heartbeat_interval_ms,
             heartbeat_timeout_ms: u64::try_from(leader.cluster.heartbeat_timeout_ms)
                 .unwrap_or_default(),
             stale,
@@ -110,8 +92,8 @@ impl JobManagerControl for ControlService {
         request: Request<v1::HeartbeatRequest>,
     ) -> Answer<v1::HeartbeatResponse> {
         let (sender, mut request) = (Sender::of(&request), request.into_inner());
-        check_cluster(&self.cluster_id, &request.cluster_id, "task manager")?;
-        self.reach.called_by(&request.task_manager_id);
+        self.check_cluster(&request.cluster_id, "task manager")?;
+        self.connections.reach.called_by(&request.task_manager_id);
         let leader = self.leader.get()?;
         let cluster_identity = check_identity(&leader, &request.cluster_identity)?;
         sender.check_task_manager(&leader, &request.task_manager_id)?;
@@ -124,25 +106,20 @@ impl JobManagerControl for ControlService {
         append_job_lines(&leader.monitor, std::mem::take(&mut request.logs));
         let renewal = leader.cluster.renew(&request);
         let known = renewal.address.is_some();
-        match renewal.address {
-            Some(address) => {
-                leader.jobs.heard(
-                    &request.task_manager_id,
-                    &address,
-                    &request.running,
-                    may_report,
-                );
-            }
-            None => {
-                metrics::counter!(metric_names::FENCED, "what" => "heartbeat").increment(1);
-                tracing::warn!(
-                    task_manager = %request.task_manager_id,
-                    "refused heartbeat: the task manager is not registered or has timed out, and \
-                     must register again"
-                );
-            }
+        let id = &request.task_manager_id;
+        if let Some(address) = renewal.address {
+            leader
+                .jobs
+                .heard(id, &address, &request.running, may_report);
+        } else {
+            metrics::counter!(metric_names::FENCED, "what" => "heartbeat").increment(1);
+            tracing::warn!(
+                task_manager = %id,
+                "refused heartbeat: the task manager is not registered or has timed out, and \
+                 must register again"
+            );
         }
-        let stale = stale(&leader, &request.task_manager_id, &request.running);
+        let stale = stale(&leader, id, &request.running);
         let (drained, cannot_drain) = if known && (request.draining || renewal.is_dismissed) {
             leader.jobs.vacate(&request)
         } else {
@@ -195,7 +172,7 @@ impl JobManagerControl for ControlService {
         )?;
         let job_id = request.fence.map_or_else(String::new, |fence| fence.job_id);
         let leader = self.leader.get()?;
-        leader.jobs.history().update(&job_id, |history| {
+        leader.jobs.history.update(&job_id, |history| {
             let now_ms = leader.env.clock.now_ms();
             for part in &request.subtasks {
                 history.checkpoints.acknowledge(part, now_ms);
@@ -244,7 +221,7 @@ impl JobManagerControl for ControlService {
     }
 }
 
-impl ControlService {
+impl Api {
     /// The job that a message is about, if it is of its current attempt and from a registered task manager.
     fn admit(
         &self,
@@ -256,7 +233,7 @@ impl ControlService {
         let fence = fence
             .as_ref()
             .ok_or_else(|| Status::invalid_argument("the message has no fencing token"))?;
-        check_cluster(&self.cluster_id, &fence.cluster_id, "task manager")?;
+        self.check_cluster(&fence.cluster_id, "task manager")?;
         let leader = self.leader.get()?;
         sender.check_task_manager(&leader, task_manager_id)?;
         sender.check_job(&leader, &fence.job_id)?;

@@ -7,7 +7,6 @@ use weir_common::problem::Problem;
 use weir_planning::Error as PlanningError;
 
 use crate::application::RequestError;
-use crate::cluster::membership::ChangeError;
 use crate::job::JobError;
 use crate::leadership::leader::NotLeader;
 use crate::raft::ProposeError;
@@ -22,16 +21,6 @@ impl From<NotLeader> for Status {
 impl From<StorageError> for Status {
     fn from(error: StorageError) -> Self {
         Problem::from(error).into()
-    }
-}
-
-impl From<ChangeError> for Status {
-    fn from(error: ChangeError) -> Self {
-        match error {
-            ChangeError::Failed(problem) => problem.into(),
-            ChangeError::Log(error) => propose_status(&error),
-            ChangeError::Yielded { successor } => not_leader(successor.as_deref()),
-        }
     }
 }
 
@@ -54,7 +43,7 @@ impl From<RequestError> for Status {
             }
             RequestError::Storage(error) => error.into(),
             RequestError::Backup(error) => Problem::from(error).into(),
-            RequestError::Log(error) => propose_status(&error),
+            RequestError::Log(error) => error.into(),
             RequestError::Failed(problem) => problem.into(),
         }
     }
@@ -76,12 +65,14 @@ fn interrupted(message: impl Into<String>) -> Status {
     LeaderChange::Interrupted.mark(Status::unavailable(message))
 }
 
-/// A proposal's error for a caller who can repeat the call.
-pub fn propose_status(error: &ProposeError) -> Status {
-    match error {
-        ProposeError::NotLeader | ProposeError::Unknown(_) => interrupted(error.to_string()),
-        ProposeError::Refused(refusal) => Status::failed_precondition(refusal.0.clone()),
-        ProposeError::Membership(refusal) => Status::failed_precondition(refusal.to_string()),
+impl From<ProposeError> for Status {
+    fn from(error: ProposeError) -> Self {
+        match error {
+            ProposeError::NotLeader | ProposeError::Unknown(_) => interrupted(error.to_string()),
+            ProposeError::Refused(_) | ProposeError::Membership(_) => {
+                Self::failed_precondition(error.to_string())
+            }
+        }
     }
 }
 

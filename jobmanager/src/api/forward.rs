@@ -19,6 +19,7 @@ use weir_access::relay;
 use weir_client::{LeaderChange, name_leader};
 use weir_proto::transport::Channel;
 
+use super::Api;
 use crate::raft::RaftHandle;
 use crate::raft::network::Links;
 
@@ -52,10 +53,10 @@ struct Failure {
 
 impl<S> Forwarding<S> {
     /// `local` answers the calls that are not forwarded.
-    pub fn new(local: S, raft: RaftHandle, links: Links) -> Self {
+    pub fn new(local: S, api: &Api) -> Self {
         let relay = Arc::new(Relay {
-            raft,
-            links,
+            raft: api.raft.clone(),
+            links: api.connections.links.clone(),
             channel: Mutex::default(),
             calls: Semaphore::new(MAX_CALLS),
         });

@@ -13,36 +13,28 @@ use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use tonic::{Request, Response, Status};
 use weir_access::Principal;
-use weir_application::reconcile::{RecordExt as _, Refusal};
+use weir_application::reconcile::RecordExt as _;
 use weir_proto::v1;
 use weir_proto::v1::inspect_service_server::InspectService;
 
-use super::Answer;
-use super::job_service::{active, current, requested};
-use crate::api::errors::refused;
-use crate::api::visibility::check_application;
+use super::job_service::{active, requested};
+use super::{Answer, Api};
+use crate::api::visibility::visible_application;
 use crate::cluster::task_managers::call;
 use crate::leadership::Layers;
-use crate::leadership::leader::Leader;
-use crate::raft::meta::MetaState;
 
 /// In addition to the duration of a sample.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(15);
 /// Of all workers together.
 const STACKS_BYTES: usize = 16 << 20;
 
-pub struct Inspector {
-    pub leader: Leader,
-}
-
 #[tonic::async_trait]
-impl InspectService for Inspector {
+impl InspectService for Api {
     async fn sample_rows(
         &self,
         request: Request<v1::SampleRowsRequest>,
     ) -> Answer<v1::SampleRowsResponse> {
-        let (caller, request) = (Principal::of(&request)?, request.into_inner());
-        let leader = current(&self.leader).await?;
+        let (leader, caller, request) = self.open(request).await?;
         let job = active_job(&leader, &caller, &request.application, &request.job_id)?;
         let samples = sample::take(&leader, &job, &request).await?;
         Ok(Response::new(v1::SampleRowsResponse { samples }))
@@ -52,8 +44,7 @@ impl InspectService for Inspector {
         &self,
         request: Request<v1::GetStateTablesRequest>,
     ) -> Answer<v1::GetStateTablesResponse> {
-        let (caller, request) = (Principal::of(&request)?, request.into_inner());
-        let leader = current(&self.leader).await?;
+        let (leader, caller, request) = self.open(request).await?;
         let tables = state::tables(&leader, &caller, &request).await?;
         Ok(Response::new(tables))
     }
@@ -62,8 +53,7 @@ impl InspectService for Inspector {
         &self,
         request: Request<v1::GetStacksRequest>,
     ) -> Answer<v1::GetStacksResponse> {
-        let (caller, request) = (Principal::of(&request)?, request.into_inner());
-        let leader = current(&self.leader).await?;
+        let (leader, caller, request) = self.open(request).await?;
         let job = active_job(&leader, &caller, &request.application, &request.job_id)?;
         let workers = stacks(&leader, &job).await;
         Ok(Response::new(v1::GetStacksResponse { workers }))
@@ -73,21 +63,10 @@ impl InspectService for Inspector {
         &self,
         request: Request<v1::ReadDeadLettersRequest>,
     ) -> Answer<v1::ReadDeadLettersResponse> {
-        let (caller, request) = (Principal::of(&request)?, request.into_inner());
-        let leader = current(&self.leader).await?;
+        let (leader, caller, request) = self.open(request).await?;
         let letters = dead_letters::read(&leader, &caller, &request).await?;
         Ok(Response::new(letters))
     }
-}
-
-fn application(
-    view: &MetaState,
-    caller: &Principal,
-    name: &str,
-) -> Result<Arc<v1::ApplicationRecord>, Status> {
-    let record = view.application(name);
-    let record = record.ok_or_else(|| refused(Refusal::NoApplication(name.to_owned())))?;
-    check_application(caller, &record).map(|()| record)
 }
 
 fn active_job(
@@ -111,7 +90,7 @@ fn active_job(
             "specify an application or a job_id",
         ));
     }
-    let record = application(&leader.term.view(), caller, name)?;
+    let record = visible_application(&leader.term.view(), caller, name)?;
     if !record.state().job_active {
         return Err(Status::failed_precondition(format!(
             "application '{name}' is not running; start it first"

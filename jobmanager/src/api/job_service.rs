@@ -1,12 +1,12 @@
 //! JobService: what users call.
 
 mod lookup;
+mod membership;
 mod operations;
 
 use std::collections::{BTreeMap, HashSet};
-use std::sync::Arc;
 
-pub(super) use lookup::{active, current, requested};
+pub(super) use lookup::{active, requested};
 use lookup::{check_plain, ended, record, running, savepoint_folder};
 use tonic::{Request, Response, Status, Streaming};
 use weir_access::Principal;
@@ -14,42 +14,25 @@ use weir_proto::v1;
 use weir_proto::v1::job_service_server::JobService;
 use weir_provisioner::PoolName;
 
-use super::results::{Parts, Results};
-use super::{Answer, submit};
-use crate::api::errors::propose_status;
+use super::results::Parts;
+use super::{Answer, Api, submit};
 use crate::api::visibility::check_job;
 use crate::checkpoint::retention;
-use crate::cluster::{membership, provisioning};
+use crate::cluster::provisioning;
 use crate::leadership::Layers;
-use crate::leadership::leader::Leader;
 use crate::monitor::job_status;
 use crate::raft::meta::view::has_ended;
 use weir_job::rescale::Rescale;
 
-/// See the file's head.
-pub struct JobApi {
-    /// Name of the cluster.
-    pub cluster_id: String,
-    /// Who leads.
-    pub leader: Leader,
-    /// Defaults of jobs, under Flink's keys.
-    pub job_defaults: BTreeMap<String, String>,
-    /// HOST:PORT of this member.
-    pub advertised: String,
-    /// Rows on their way to clients.
-    pub results: Arc<Results>,
-}
-
 #[tonic::async_trait]
-impl JobService for JobApi {
+impl JobService for Api {
     async fn submit_job(
         &self,
         request: Request<v1::SubmitJobRequest>,
     ) -> Answer<v1::SubmitJobResponse> {
         let leader = self.leader.get()?;
         let (caller, request) = (Principal::of(&request)?, request.into_inner());
-        let (job_ids, verdict) =
-            submit::submit(&leader, &caller, &self.job_defaults, request).await?;
+        let (job_ids, verdict) = submit::submit(&leader, &caller, request).await?;
         let records: Vec<_> = {
             let view = leader.term.view();
             job_ids.iter().filter_map(|id| view.job(id)).collect()
@@ -70,8 +53,7 @@ impl JobService for JobApi {
         &self,
         request: Request<v1::ListJobsRequest>,
     ) -> Answer<v1::ListJobsResponse> {
-        let caller = Principal::of(&request)?;
-        let leader = current(&self.leader).await?;
+        let (leader, caller, _) = self.open(request).await?;
         let records: Vec<_> = leader.term.view().jobs().cloned().collect();
         let jobs = records
             .iter()
@@ -85,9 +67,8 @@ impl JobService for JobApi {
     }
 
     async fn get_job(&self, request: Request<v1::GetJobRequest>) -> Answer<v1::GetJobResponse> {
-        let caller = Principal::of(&request)?;
-        let leader = current(&self.leader).await?;
-        let record = record(&leader, &request.into_inner().job_id)?;
+        let (leader, caller, request) = self.open(request).await?;
+        let record = record(&leader, &request.job_id)?;
         if let Some(profile) = caller.member_profile().filter(|own| *own != record.profile) {
             return former_job(&leader, &record, profile).map(Response::new);
         }
@@ -153,8 +134,8 @@ impl JobService for JobApi {
         request: Request<v1::TriggerJobOperationRequest>,
     ) -> Answer<v1::TriggerJobOperationResponse> {
         let (leader, caller) = (self.leader.get()?, Principal::of(&request)?);
-        requested(&leader, &caller, &request.get_ref().job_id)?;
-        let operation = Some(operations::trigger(&leader, request.into_inner()).await?);
+        let job = requested(&leader, &caller, &request.get_ref().job_id)?;
+        let operation = Some(operations::trigger(&leader, job, request.into_inner()).await?);
         Ok(Response::new(v1::TriggerJobOperationResponse { operation }))
     }
 
@@ -162,9 +143,9 @@ impl JobService for JobApi {
         &self,
         request: Request<v1::GetJobOperationRequest>,
     ) -> Answer<v1::GetJobOperationResponse> {
-        let (leader, caller) = (current(&self.leader).await?, Principal::of(&request)?);
-        requested(&leader, &caller, &request.get_ref().job_id)?;
-        let operation = Some(operations::get(&leader, request.get_ref())?);
+        let (leader, caller, request) = self.open(request).await?;
+        let job = requested(&leader, &caller, &request.job_id)?;
+        let operation = Some(operations::get(&leader, &job, &request.trigger_id)?);
         Ok(Response::new(v1::GetJobOperationResponse { operation }))
     }
 
@@ -196,7 +177,7 @@ impl JobService for JobApi {
         let _reservation = provisioning::acquire(&leader.cluster, &record.job_id, needed)
             .await
             .map_err(|error| Status::failed_precondition(format!("cannot rescale: {error}")))?;
-        let restarted_because = job.rescale(rescale).await?.unwrap_or_default();
+        let restarted_because = job.rescale(rescale).await?;
         Ok(Response::new(v1::RescaleJobResponse { restarted_because }))
     }
 
@@ -204,20 +185,18 @@ impl JobService for JobApi {
         &self,
         request: Request<v1::GetClusterRequest>,
     ) -> Answer<v1::GetClusterResponse> {
-        let caller = Principal::of(&request)?;
-        let leader = current(&self.leader).await?;
+        let (leader, caller, _) = self.open(request).await?;
         let job_managers = leader.term.raft.members();
-        let peers = leader.term.raft.peers().await;
-        let peers = peers.map_err(|error| propose_status(&error))?;
+        let peers = leader.term.raft.peers().await?;
         let cluster_version = leader.term.view().cluster_version();
         Ok(Response::new(v1::GetClusterResponse {
-            cluster_id: self.cluster_id.clone(),
-            leader: self.advertised.clone(),
+            cluster_id: self.env.cluster_id.clone(),
+            leader: self.raft.own().address.clone(),
             leader_term: leader.term.number,
             cluster_version,
             job_defaults: match caller.is_limited() {
                 true => BTreeMap::new(),
-                false => self.job_defaults.clone(),
+                false => self.env.config.job_defaults.clone(),
             },
             task_managers: task_managers(&leader, &caller),
             job_managers: job_managers.iter().map(|m| m.address.clone()).collect(),

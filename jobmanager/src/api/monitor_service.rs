@@ -4,19 +4,17 @@ use std::sync::Arc;
 
 use futures::future::join_all;
 use tonic::{Request, Response, Status};
-use weir_access::Principal;
 use weir_common::platform::process_memory;
 use weir_proto::v1;
 use weir_proto::v1::get_metric_history_request::Subject;
 use weir_proto::v1::monitor_service_server::MonitorService;
 use weir_proto::v1::presence_client::PresenceClient;
 
-use super::Answer;
-use super::job_service::{current, requested};
+use super::job_service::requested;
+use super::{Answer, Api};
 use crate::api::visibility::{check_application, check_job};
 use crate::cluster::reachability::CONNECT_TIMEOUT;
 use crate::leadership::Layers;
-use crate::leadership::leader::Leader;
 use crate::monitor::metrics::Metrics;
 use crate::monitor::samples::{application_key, job_key};
 use crate::raft::meta::view::has_ended;
@@ -24,35 +22,17 @@ use crate::raft::meta::view::has_ended;
 const DEFAULT_WINDOW_MS: i64 = 300_000;
 const MAX_RECENT_SAMPLES: u32 = 60;
 
-/// Implements the service.
-pub struct MonitorApi {
-    /// Who leads.
-    pub leader: Leader,
-}
-
-impl MonitorApi {
-    async fn job(
-        &self,
-        caller: &Principal,
-        job_id: &str,
-    ) -> Result<(Arc<Layers>, Arc<v1::JobRecord>), Status> {
-        let leader = current(&self.leader).await?;
-        let job = requested(&leader, caller, job_id)?;
-        Ok((leader, job))
-    }
-}
-
 #[tonic::async_trait]
-impl MonitorService for MonitorApi {
+impl MonitorService for Api {
     async fn list_checkpoints(
         &self,
         request: Request<v1::ListCheckpointsRequest>,
     ) -> Answer<v1::ListCheckpointsResponse> {
-        let caller = Principal::of(&request)?;
-        let (leader, job) = self.job(&caller, &request.get_ref().job_id).await?;
+        let (leader, caller, request) = self.open(request).await?;
+        let job = requested(&leader, &caller, &request.job_id)?;
         let list = leader
             .jobs
-            .history()
+            .history
             .read(&job, |history| v1::ListCheckpointsResponse {
                 config: history.config.checkpoint.clone(),
                 ..history.checkpoints.list(&job, leader.env.clock.now_ms())
@@ -64,51 +44,44 @@ impl MonitorService for MonitorApi {
         &self,
         request: Request<v1::ListFailuresRequest>,
     ) -> Answer<v1::ListFailuresResponse> {
-        let caller = Principal::of(&request)?;
-        let (leader, job) = self.job(&caller, &request.get_ref().job_id).await?;
-        Ok(Response::new(
-            leader
-                .jobs
-                .history()
-                .read(&job, |it| it.failures.list(&job)),
-        ))
+        let (leader, caller, request) = self.open(request).await?;
+        let job = requested(&leader, &caller, &request.job_id)?;
+        let failures = leader.jobs.history.read(&job, |it| it.failures.list(&job));
+        Ok(Response::new(failures))
     }
 
     async fn get_job_config(
         &self,
         request: Request<v1::GetJobConfigRequest>,
     ) -> Answer<v1::GetJobConfigResponse> {
-        let caller = Principal::of(&request)?;
-        let (leader, job) = self.job(&caller, &request.get_ref().job_id).await?;
-        Ok(Response::new(
-            leader.jobs.history().read(&job, |it| it.config.clone()),
-        ))
+        let (leader, caller, request) = self.open(request).await?;
+        let job = requested(&leader, &caller, &request.job_id)?;
+        let config = leader.jobs.history.read(&job, |it| it.config.clone());
+        Ok(Response::new(config))
     }
 
     async fn get_metric_history(
         &self,
         request: Request<v1::GetMetricHistoryRequest>,
     ) -> Answer<v1::GetMetricHistoryResponse> {
-        let (caller, request) = (Principal::of(&request)?, request.into_inner());
-        let (leader, key, life) = match &request.subject {
+        let (leader, caller, request) = self.open(request).await?;
+        let (key, life) = match &request.subject {
             Some(Subject::JobId(id)) => {
-                let (leader, job) = self.job(&caller, id).await?;
+                let job = requested(&leader, &caller, id)?;
                 let end_ms = if has_ended(job.state()) {
                     job.ended_ms
                 } else {
                     i64::MAX
                 };
-                let key = job_key(&leader.monitor, &job);
-                (leader, key, job.submitted_ms..=end_ms)
+                (job_key(&leader.monitor, &job), job.submitted_ms..=end_ms)
             }
             Some(Subject::Application(name)) => {
                 caller.check_access(name)?;
-                let leader = current(&self.leader).await?;
                 let application = leader.term.view().application(name);
                 let application = application
                     .ok_or_else(|| Status::not_found(format!("application '{name}' not found")))?;
                 check_application(&caller, &application)?;
-                (leader, Some(application_key(&application)), 0..=i64::MAX)
+                (Some(application_key(&application)), 0..=i64::MAX)
             }
             None => {
                 return Err(Status::invalid_argument(
@@ -132,9 +105,8 @@ impl MonitorService for MonitorApi {
         &self,
         request: Request<v1::ListRecentMetricsRequest>,
     ) -> Answer<v1::ListRecentMetricsResponse> {
-        let caller = Principal::of(&request)?;
-        let count = request.get_ref().samples.clamp(1, MAX_RECENT_SAMPLES) as usize;
-        let leader = current(&self.leader).await?;
+        let (leader, caller, request) = self.open(request).await?;
+        let count = request.samples.clamp(1, MAX_RECENT_SAMPLES) as usize;
         let mut records: Vec<_> = leader.term.view().jobs().cloned().collect();
         records.retain(|it| !has_ended(it.state()) && check_job(&caller, it).is_ok());
         let recent = |job: &Arc<v1::JobRecord>| {
@@ -156,8 +128,7 @@ impl MonitorService for MonitorApi {
         &self,
         request: Request<v1::GetClusterMemoryRequest>,
     ) -> Answer<v1::GetClusterMemoryResponse> {
-        let caller = Principal::of(&request)?;
-        let leader = current(&self.leader).await?;
+        let (leader, caller, _) = self.open(request).await?;
         let members = leader.term.raft.members();
         let answers = join_all(members.iter().map(|it| job_manager_memory(&leader, it))).await;
         let task_managers = leader.cluster.members();

@@ -1,35 +1,19 @@
 //! Presence: what every job manager answers, whether it leads or not.
 
-use std::sync::Arc;
 use std::time::Instant;
 
 use futures::future::join_all;
-use tonic::{Request, Response, Status};
+use tonic::{Request, Response};
 use weir_proto::v1;
 use weir_proto::v1::presence_server::Presence;
 
-use super::Answer;
-use super::raft_service::check_cluster;
-use crate::cluster::Connections;
+use super::{Answer, Api};
+
 use crate::cluster::reachability::{CONNECT_TIMEOUT, reads_storage};
-use crate::environment::Environment;
-use crate::leadership::departure::Departure;
-use crate::leadership::leader::Leader;
-use crate::raft::RaftHandle;
 use crate::raft::meta::view::has_ended;
 
-/// Implements the service.
-pub struct PresenceService {
-    pub env: Arc<Environment>,
-    pub raft: RaftHandle,
-    pub connections: Connections,
-    /// Who leads.
-    pub leader: Leader,
-    pub departure: Departure,
-}
-
 #[tonic::async_trait]
-impl Presence for PresenceService {
+impl Presence for Api {
     async fn announce(
         &self,
         request: Request<v1::AnnounceRequest>,
@@ -97,11 +81,7 @@ impl Presence for PresenceService {
     }
 }
 
-impl PresenceService {
-    fn check_cluster(&self, other: &str, what: &str) -> Result<(), Status> {
-        check_cluster(&self.env.cluster_id, other, what)
-    }
-
+impl Api {
     /// Returns the task manager's ID if that process answers at the address.
     async fn connect(&self, to: v1::TaskManagerLocation, profile: &str) -> Option<String> {
         let pool = &self.connections.task_managers;

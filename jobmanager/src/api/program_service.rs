@@ -131,7 +131,7 @@ impl ProgramService for Programs {
                 state_name(record.state())
             )));
         }
-        let accumulators = leader.jobs.program_results().get(job_id).ok_or_else(|| {
+        let accumulators = leader.jobs.program_results.get(job_id).ok_or_else(|| {
             Status::not_found(format!(
                 "the accumulators of job {job_id} are not available: only the job manager that led \
                  when a Flink program finished keeps them, and only the most recent ones"

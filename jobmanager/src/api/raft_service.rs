@@ -9,7 +9,7 @@ use weir_proto::v1;
 use weir_proto::v1::raft_transport_server::RaftTransport;
 
 use super::Answer;
-use crate::api::errors::{not_leader, propose_status};
+use crate::api::errors::not_leader;
 use crate::raft::RaftHandle;
 use crate::raft::entry::INCARNATION_KEY;
 use crate::raft::membership::Change;
@@ -58,11 +58,8 @@ impl RaftTransport for RaftService {
         &self,
         request: Request<v1::DescribeMemberRequest>,
     ) -> Answer<v1::DescribeMemberResponse> {
-        check_cluster(
-            &self.cluster_id,
-            &request.into_inner().cluster_id,
-            "job manager",
-        )?;
+        let request = request.into_inner();
+        check_cluster(&self.cluster_id, &request.cluster_id, "job manager")?;
         let status = *self.raft.status().borrow();
         Ok(Response::new(v1::DescribeMemberResponse {
             id: self.raft.own().id,
@@ -92,7 +89,7 @@ impl RaftTransport for RaftService {
         let rejoin = Change::Rejoin(member);
         let joined = self.raft.admit(rejoin, request.max_cluster_version).await;
         joined.map_err(|error| {
-            let mut refusal = propose_status(&error);
+            let mut refusal = Status::from(error);
             let view = self.raft.view().read();
             let known = view.members.get(&request.id).map(|it| it.incarnation);
             if let Some(known) = known.filter(|known| *known > request.incarnation) {

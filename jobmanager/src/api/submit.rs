@@ -3,7 +3,7 @@
 mod profile;
 mod program;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,13 +24,13 @@ use weir_proto::v1::meta_command::Command;
 use weir_proto::v1::submit_job_request::Program;
 use weir_proto::v1::{self, BatchPlan};
 use weir_snapshot::Store;
+use weir_snapshot::recovery::Verify;
 use weir_sql::hosting::{needs_flink, script_setting, stay_hosted};
 use weir_sql::{Environment, SessionDefaults, guarantee};
 
 use super::errors::planning_status;
 use super::request_id;
 use super::visibility;
-use crate::api::errors::propose_status;
 use crate::checkpoint::storage;
 use crate::job::artifacts;
 use crate::job::planning::plan_in_background;
@@ -46,37 +46,26 @@ const WRITE_CHECK_TIMEOUT: Duration = Duration::from_secs(15);
 pub async fn submit(
     leader: &Arc<Layers>,
     caller: &Principal,
-    job_defaults: &BTreeMap<String, String>,
+
     request: v1::SubmitJobRequest,
 ) -> Result<(Vec<String>, Option<v1::EditVerdict>), Status> {
     let is_script = matches!(request.program, Some(Program::SqlScript(_)));
     let again = is_script.then(|| request.clone());
-    let defaults = |batch_plan| Defaults {
-        options: job_defaults,
-        batch_plan,
-    };
-    let mut result = submit_with(leader, caller, defaults(BatchPlan::Final), request).await;
+    let mut result = submit_with(leader, caller, BatchPlan::Final, request).await;
     for batch_plan in weir_upgrade::EARLIER_BATCH_PLANS {
         if let (Err(refusal), Some(request)) = (&result, &again)
             && Problem::from(refusal).offers(Action::PlanUpdates)
         {
-            result = submit_with(leader, caller, defaults(batch_plan), request.clone()).await;
+            result = submit_with(leader, caller, batch_plan, request.clone()).await;
         }
     }
     result
 }
 
-/// What a script is planned with, besides the request.
-#[derive(Clone, Copy)]
-struct Defaults<'a> {
-    options: &'a BTreeMap<String, String>,
-    batch_plan: BatchPlan,
-}
-
 async fn submit_with(
     leader: &Arc<Layers>,
     caller: &Principal,
-    job_defaults: Defaults<'_>,
+    batch_plan: BatchPlan,
     request: v1::SubmitJobRequest,
 ) -> Result<(Vec<String>, Option<v1::EditVerdict>), Status> {
     request_id::check_length(&request.request_id)?;
@@ -87,7 +76,18 @@ async fn submit_with(
         request_id::check_digest(&known, &digest)?;
         return Ok((known.iter().map(|job| job.job_id.clone()).collect(), None));
     }
-    let (mut graphs, recovery) = plan(leader, caller, job_defaults, request).await?;
+    let (mut recovery, job_name) = (Recovery::of_request(&request), request.job_name.clone());
+    let mut graphs = graphs(leader, caller, batch_plan, request).await?;
+    if !job_name.is_empty() {
+        let [graph] = graphs.as_mut_slice() else {
+            return Err(Status::invalid_argument(format!(
+                "a job name requires a script with one job, but this script has {}",
+                graphs.len()
+            )));
+        };
+        graph.name = job_name;
+    }
+    recovery.complete(&graphs);
     for graph in &mut graphs {
         if graph.replay.is_some() {
             return Err(Status::invalid_argument(
@@ -123,28 +123,6 @@ async fn submit_with(
         artifacts::store(&leader.jobs, caller, job).await?;
     }
     Ok((enter(leader, request_id, &digest, jobs).await?, verdict))
-}
-
-async fn plan(
-    leader: &Arc<Layers>,
-    caller: &Principal,
-    job_defaults: Defaults<'_>,
-    request: v1::SubmitJobRequest,
-) -> Result<(Vec<v1::JobGraph>, Recovery), Status> {
-    let mut recovery = Recovery::of_request(&request);
-    let job_name = request.job_name.clone();
-    let mut graphs = graphs(leader, caller, job_defaults, request).await?;
-    if !job_name.is_empty() {
-        let [graph] = graphs.as_mut_slice() else {
-            return Err(Status::invalid_argument(format!(
-                "a job name requires a script with one job, but this script has {}",
-                graphs.len()
-            )));
-        };
-        graph.name = job_name;
-    }
-    recovery.complete(&graphs);
-    Ok((graphs, recovery))
 }
 
 fn check_cluster_version(leader: &Layers, graph: &v1::JobGraph) -> Result<(), Status> {
@@ -212,11 +190,7 @@ async fn enter(
         jobs,
         request_digest: digest.to_vec(),
     });
-    let outcome = leader
-        .term
-        .propose(command)
-        .await
-        .map_err(|error| propose_status(&error))?;
+    let outcome = leader.term.propose(command).await?;
     let Outcome::Jobs(ids) = outcome else {
         return Err(Status::internal("the submission created no jobs"));
     };
@@ -236,7 +210,7 @@ async fn enter(
 async fn graphs(
     leader: &Arc<Layers>,
     caller: &Principal,
-    job_defaults: Defaults<'_>,
+    batch_plan: BatchPlan,
     request: v1::SubmitJobRequest,
 ) -> Result<Vec<v1::JobGraph>, Status> {
     let parallelism = request.parallelism;
@@ -266,9 +240,9 @@ async fn graphs(
             let defaults = SessionDefaults {
                 connectors: leader.env.connectors,
                 default_parallelism: parallelism,
-                options: job_defaults.options.clone(),
+                options: leader.env.config.job_defaults.clone(),
             };
-            let batch_plan = job_defaults.batch_plan;
+
             let (text, settings) = (script.clone(), defaults.clone());
             let find_profile =
                 move |_| Ok(script_setting(&text, &settings, PROFILE.key).unwrap_or_default());
@@ -365,7 +339,7 @@ async fn check_savepoint(
     if program::restore_flink_savepoint(leader, graph, recovery).await? {
         return Ok(None);
     }
-    let opened = storage::open_savepoint(&leader.env.s3, path).await;
+    let opened = storage::open_savepoint(&leader.env.s3, path, Verify::Checksums).await;
     let from = opened.map_err(|error| unreadable(path, &error))?;
     let manifest = from.manifest.unwrap_or_default();
     if manifest.drained && !ALLOW_REPEATED_OUTPUT.get(&graph.options) {

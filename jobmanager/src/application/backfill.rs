@@ -6,6 +6,7 @@ use std::time::Duration;
 use weir_application::reconcile::{Outcome, RecordExt as _, Round};
 use weir_planning::backfill::{self, previous_version, was_interrupted};
 use weir_proto::v1;
+use weir_snapshot::locate::manifest_with_status;
 
 use super::effects::Setback;
 use super::planning::context;
@@ -97,20 +98,14 @@ pub(super) async fn newest_checkpoint(
     let state = record.state();
     if !state.job_active {
         let path = state.resume.as_ref().map_or("", |point| &point.path);
-        return Ok(read_manifest(applications, path).await?);
+        let manifest = manifest_with_status(path, &applications.env.s3).await;
+        return Ok(manifest.map_err(StorageError::from)?);
     }
     let path = take_checkpoint(applications, &state.job_id).await?;
     // The job may have replaced the checkpoint meanwhile.
-    read_manifest(applications, &path)
+    manifest_with_status(&path, &applications.env.s3)
         .await
         .map_err(|error| Setback::Transient(error.to_string()))
-}
-
-async fn read_manifest(
-    applications: &Applications,
-    path: &str,
-) -> Result<v1::Manifest, StorageError> {
-    Ok(weir_snapshot::locate::manifest_with_status(path, &applications.env.s3).await?)
 }
 
 /// Returns the path of a checkpoint that has begun after this call.

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use weir_common::config::S3Config;
 use weir_proto::v1;
+use weir_snapshot::recovery::Verify;
 use weir_snapshot::{Listed, Located, Publication, SnapshotError, Store, commit, manifest, paths};
 
 use crate::checkpoint::storage::open_savepoint;
@@ -77,7 +78,7 @@ pub(super) async fn to_own_snapshot(
 ) -> Result<(), SnapshotError> {
     match to_savepoint(s3, from, to).await {
         Err(error @ (SnapshotError::NoSnapshot { .. } | SnapshotError::NotFound { .. })) => {
-            match open_savepoint(s3, to).await {
+            match open_savepoint(s3, to, Verify::Checksums).await {
                 Err(incomplete) if incomplete.is_damage() => Err(error),
                 complete => complete.map(drop),
             }
@@ -92,15 +93,10 @@ async fn copy_file(
     target: &Store,
     file: &v1::FileRef,
 ) -> Result<(), SnapshotError> {
-    let (path, url) = (
-        path_in_savepoint(&file.path),
-        source.base.url_of(&file.path),
-    );
-    if target
-        .head(&path)
-        .await?
-        .is_some_and(|it| it.size_bytes == file.size_bytes)
-    {
+    let path = path_in_savepoint(&file.path);
+    let url = source.base.url_of(&file.path);
+    let copy = target.head(&path).await?;
+    if copy.is_some_and(|copy| copy.size_bytes == file.size_bytes) {
         return Ok(());
     }
     // A local checkpoint may be a hard link into a live database, so its bytes are copied.

@@ -64,20 +64,21 @@ struct Driver {
 impl Driver {
     /// Returns false once the application is gone.
     async fn step(&mut self) -> bool {
+        let applications = Arc::clone(&self.applications);
+        let Applications {
+            env, term, storage, ..
+        } = &*applications;
         let outcomes = self.effects.outcomes();
-        let (record, job) = super::prepare::read(&self.applications, &self.name);
+        let (record, job) = super::prepare::read(&applications, &self.name);
         self.follow_revision(record.as_ref().map_or(0, |record| record.revision));
         let Some(record) = record else {
             return !self.retire();
         };
         let status = self.status_of(job.as_deref());
-        let replay = super::backfill::replay_job(&self.applications, &record);
+        let replay = super::backfill::replay_job(&applications, &record);
         let replay_status = self.status_of(replay.as_deref());
-        let taken_by = self
-            .applications
-            .storage
-            .taken_by(&record.state().directory);
-        let monotonic_ms = self.applications.term.monotonic_ms();
+        let taken_by = storage.backups.taken_by(&record.state().directory);
+        let monotonic_ms = term.monotonic_ms();
         let owned_since_ms = self.owned_since_ms.unwrap_or(monotonic_ms);
         self.owned_since_ms = record.state().taken_by.is_empty().then_some(owned_since_ms);
         let running_since_ms = self.running_since_ms.unwrap_or(monotonic_ms);
@@ -85,13 +86,13 @@ impl Driver {
             .as_ref()
             .filter(|it| it.state() == v1::JobState::Running);
         self.running_since_ms = running.map(|_| running_since_ms);
-        let has_profiles = !self.applications.env.config.profiles.is_empty();
+
         let new_job_id = JobId::random();
         let observation = Observation {
-            now_ms: self.applications.env.clock.now_ms(),
-            term: self.applications.term.number,
+            now_ms: env.clock.now_ms(),
+            term: term.number,
             leading_ms: monotonic_ms - owned_since_ms,
-            limits: limits(&self.applications),
+            limits: limits(&applications),
             job: job.as_deref(),
             job_waits: status.is_some_and(|status| {
                 !status.attaching && !status.waiting.is_empty() && status.waiting != HANDOVER
@@ -100,18 +101,12 @@ impl Driver {
             replay: replay.as_deref(),
             completed_round: replay_status.map_or(0, |status| status.completed_round),
             follows_interruption: super::backfill::follows_interruption(
-                &self.applications,
+                &applications,
                 &record,
                 job.as_deref(),
             ),
-            has_profiles,
-            has_default_profile: self
-                .applications
-                .env
-                .config
-                .profiles
-                .get(DEFAULT_PROFILE)
-                .is_ok(),
+            has_profiles: !env.config.profiles.is_empty(),
+            has_default_profile: env.config.profiles.get(DEFAULT_PROFILE).is_ok(),
             outcomes: &outcomes,
             taken_by: taken_by.as_deref(),
             new_job_id: new_job_id.as_str(),
@@ -141,11 +136,8 @@ impl Driver {
 
     /// A change that fails, or takes effect later, does no harm: it is a compare-and-set.
     async fn write(&mut self, command: v1::ChangeApplicationCommand) {
-        let proposed = self
-            .applications
-            .term
-            .propose(Command::ChangeApplication(command));
-        match proposed.await {
+        let command = Command::ChangeApplication(command);
+        match self.applications.term.propose(command).await {
             Ok(_) => self.failures = 0,
             Err(error) => {
                 tracing::debug!(application = %self.name, "failed to record a step: {error}");
@@ -180,12 +172,8 @@ impl Driver {
     fn retire(&mut self) -> bool {
         self.effects.run(Vec::new());
         let mut drivers = self.applications.drivers.lock();
-        let is_gone = self
-            .applications
-            .term
-            .view()
-            .application(&self.name)
-            .is_none();
+        let record = self.applications.term.view().application(&self.name);
+        let is_gone = record.is_none();
         if is_gone {
             drivers.remove(&self.name);
         }
@@ -215,7 +203,7 @@ async fn keep_backup(applications: &Applications, name: &str, link: &Link) {
                 _ => {}
             }
             has_failed = secured.is_err();
-            let age = storage.unconfirmed_for(&state.directory);
+            let age = storage.backups.unconfirmed_for(&state.directory);
             if age < lease::RENEWAL {
                 pause -= age;
             }

@@ -167,7 +167,8 @@ impl Site {
         outcome: &Mutex<Outcome>,
         reservation: &mut Option<Reservation>,
     ) -> Result<Outcome, Setback> {
-        let s3 = &self.applications.env.s3;
+        let (applications, name) = (&self.applications, &self.name);
+        let s3 = &applications.env.s3;
         if matches!(effect, Effect::Plan { .. } | Effect::Copy { .. }) {
             self.check_owner().await?;
         }
@@ -175,10 +176,9 @@ impl Site {
             Effect::Plan {
                 version, restore, ..
             } => {
-                let planned = plan_stored(&self.applications, &self.name, *version, restore);
-                return Ok(Outcome::Planned(
-                    Box::pin(planned).await.map_err(Setback::retrying_outages)?,
-                ));
+                let planned = plan_stored(applications, name, *version, restore);
+                let planned = Box::pin(planned).await.map_err(Setback::retrying_outages)?;
+                return Ok(Outcome::Planned(planned));
             }
             Effect::Prepare {
                 version,
@@ -187,21 +187,15 @@ impl Site {
                 restore,
                 ..
             } => {
-                return prepare::job(
-                    &self.applications,
-                    &self.name,
-                    *version,
-                    *parallelism,
-                    profile,
-                    restore,
-                )
-                .await;
+                let prepared =
+                    prepare::job(applications, name, *version, *parallelism, profile, restore);
+                return prepared.await;
             }
             Effect::BeginRound(round) => {
-                return backfill::begin_round(&self.applications, &self.name, round).await;
+                return backfill::begin_round(applications, name, round).await;
             }
             Effect::FindUncommitted { path } => {
-                return prepare::uncommitted_tables(&self.applications, path).await;
+                return prepare::uncommitted_tables(applications, path).await;
             }
             Effect::Reserve {
                 slots,
@@ -211,7 +205,7 @@ impl Site {
                 ..
             } => {
                 let tenant = Tenant {
-                    owner: &self.name,
+                    owner: name,
                     profile,
                     is_dedicated: *dedicated,
                 };
@@ -258,9 +252,9 @@ impl Site {
                 copied.map_err(StorageError::from)?;
             }
             Effect::Convert { from, to } => {
-                self.applications
+                applications
                     .exports
-                    .run(&self.applications.env, from, to)
+                    .run(&applications.env, from, to)
                     .await?
             }
             Effect::Remove { path } => self.remove(path, None, outcome).await?,
@@ -317,12 +311,8 @@ impl Site {
 
     /// The reconciler abandons the effect if another cluster is the owner.
     async fn check_owner(&self) -> Result<(), Setback> {
-        let secured = guard::secure(
-            &self.applications.storage,
-            &self.directory()?,
-            Check::Always,
-        )
-        .await;
+        let directory = self.directory()?;
+        let secured = guard::secure(&self.applications.storage, &directory, Check::Always).await;
         secured.map_err(|error| Setback::Transient(error.to_string()))
     }
 

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
+use weir_application::reconcile::{Command, Request};
 use weir_provisioner::Culprit;
 
-use crate::application;
-use crate::application::Applications;
+use crate::application::{Applications, submit};
 use crate::cluster::members::Tenant;
 use crate::cluster::provisioning;
 
@@ -28,15 +28,21 @@ pub(super) async fn isolate(applications: Arc<Applications>, Culprit { owner, cr
         };
         provisioning::check(&applications.cluster, &members, tenant, slots)
     };
+    let request = Request {
+        request_id: String::new(),
+        requested_by: "provisioner".to_owned(),
+        reason: reason.clone(),
+        precondition: None,
+        command: Command::Isolate,
+    };
     let isolated = match has_room {
-        Ok(()) => application::isolate(&applications, &owner, reason.clone())
+        Ok(()) => submit(&applications, &owner, request, None, |_| Ok(()))
             .await
-            .map(drop)
             .map_err(|error| error.to_string()),
         Err(error) => Err(error.to_string()),
     };
     match isolated {
-        Ok(()) => {
+        Ok(_) => {
             tracing::warn!(application = %owner, "moved the application to its own task managers: {reason}")
         }
         Err(error) => {

@@ -25,7 +25,7 @@ use tokio::sync::{Notify, RwLock, watch};
 use weir_application::reconcile::RecordExt as _;
 
 pub use refusal::RequestError;
-pub use requests::{isolate, new_directory_id, request, submit};
+pub use requests::{new_directory_id, submit};
 
 use crate::cluster::{Cluster, provisioning};
 use crate::environment::Environment;
@@ -49,8 +49,8 @@ pub struct Applications {
     pub jobs: Arc<Jobs>,
     drivers: Mutex<HashMap<String, Arc<Link>>>,
     changes: watch::Sender<u64>,
-    exports: Exports,
-    autoscaling: Autoscaling,
+    pub exports: Exports,
+    pub autoscaling: Autoscaling,
     /// A recovery excludes other recoveries and the creation of applications.
     recovery: Arc<RwLock<()>>,
 }
@@ -96,14 +96,6 @@ impl Applications {
         applications
     }
 
-    pub fn exports(&self) -> &Exports {
-        &self.exports
-    }
-
-    pub fn autoscaling(&self) -> &Autoscaling {
-        &self.autoscaling
-    }
-
     /// Changes whenever the record of any application does.
     pub fn changes(&self) -> watch::Receiver<u64> {
         self.changes.subscribe()
@@ -130,14 +122,9 @@ impl Applications {
 /// Drives all applications until the leadership ends.
 async fn run(applications: Arc<Applications>) {
     loop {
-        let names: Vec<String> = {
-            let view = applications.term.view();
-            view.application_records()
-                .map(|it| it.name.clone())
-                .collect()
-        };
-        for name in &names {
-            ensure_driver(&applications, name);
+        let records = Vec::from_iter(applications.term.view().application_records().cloned());
+        for record in records {
+            ensure_driver(&applications, &record.name);
         }
         for culprit in provisioning::take_culprits(&applications.cluster) {
             let isolating = isolation::isolate(Arc::clone(&applications), culprit);

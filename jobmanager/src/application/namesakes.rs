@@ -27,10 +27,10 @@ pub async fn check(
         .await
         .is_err();
     if is_recovering || applications.term.view().application(name).is_some() {
-        return Err(RequestError::Failed(Problem::new(
+        return Err(RequestError::failed(
             ErrorCode::Unavailable,
             "applications are being recovered or created; try again",
-        )));
+        ));
     }
     let chosen = request
         .restore
@@ -54,9 +54,8 @@ pub async fn check(
         .unwrap_or(Err(timed_out))
         .map_err(StorageError::NotWritable)?;
     if let Some(Unreadable { error, .. }) = unreadable.first().filter(|_| chosen.is_none()) {
-        return Err(RequestError::Failed(refusal(&format!(
-            "the storage may have state of application '{name}': {error}"
-        ))));
+        let message = format!("the storage may have state of application '{name}': {error}");
+        return Err(refusal(&message).into());
     }
     found.sort_by_key(|found| std::cmp::Reverse(found.backup.written_ms));
     if let Some(restore) = chosen {
@@ -83,10 +82,8 @@ pub async fn check(
         } else if backup.latest_state().is_some()
             && (backup.is_recovering || !applications.term.view().continues(backup))
         {
-            let (own_id, owner_id) = (
-                applications.term.view().cluster.owner_id.clone(),
-                &backup.owner().owner_id,
-            );
+            let own_id = applications.term.view().cluster.owner_id.clone();
+            let owner_id = &backup.owner().owner_id;
             let message = format!(
                 "{directory} has the state of application '{name}' of {}",
                 backup.describe_owner(&own_id)
@@ -96,9 +93,8 @@ pub async fn check(
                     .await
                     .map_err(BackupError::from)?
             {
-                return Err(RequestError::Failed(refusal(&format!(
-                    "{message}; to continue from it, run `weir cluster recover`"
-                ))));
+                let message = format!("{message}; to continue from it, run `weir cluster recover`");
+                return Err(refusal(&message).into());
             }
             warning = Some(format!(
                 "{message}; this application is a separate one, and starts empty"
@@ -129,12 +125,8 @@ pub async fn retire(
     name: &str,
     controller: &str,
 ) -> Result<(), RequestError> {
-    let scan = scan(
-        &files::root(&applications.storage)?,
-        is_named(name),
-        &applications.env.s3,
-    )
-    .await;
+    let root = files::root(&applications.storage)?;
+    let scan = scan(&root, is_named(name), &applications.env.s3).await;
     for Found { directory, backup } in scan.map_err(BackupError::from)?.found {
         if backup
             .record()

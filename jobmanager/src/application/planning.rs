@@ -19,7 +19,7 @@ use crate::application::Applications;
 use crate::cluster::members::{Booking, Tenant};
 use crate::cluster::provisioning;
 use crate::job::profile::Profile;
-use crate::job::programs::{self, Java, Object, Planner, Requester, Uploads, planning_error};
+use crate::job::programs::{Java, Object, Planner, Requester, Uploads};
 use crate::storage::files::{copy_files, store_artifacts};
 
 /// `record` is `None` for a new application.
@@ -72,7 +72,7 @@ impl Cluster for Applications {
             return Ok(());
         }
         provisioning::check_memory(&self.cluster, &booking).map_err(|shortage| {
-            planning_error(Problem::new(
+            Error::Failed(Problem::new(
                 ErrorCode::FailedPrecondition,
                 format!("nothing was changed: {shortage}"),
             ))
@@ -89,7 +89,7 @@ impl Cluster for Applications {
             is_dedicated: true,
         };
         provisioning::check_dedicated(&self.cluster, tenant).map_err(|error| {
-            planning_error(Problem::new(
+            Error::Failed(Problem::new(
                 ErrorCode::FailedPrecondition,
                 format!("isolation: {error}"),
             ))
@@ -101,8 +101,8 @@ impl Cluster for Applications {
         version: &v1::ApplicationVersion,
         graph: &v1::JobGraph,
     ) -> Result<()> {
-        let profile = Profile::of_version(&self.storage, version).map_err(planning_error)?;
-        profile.check_graph(graph).await.map_err(planning_error)
+        let profile = Profile::of_version(&self.storage, version)?;
+        Ok(profile.check_graph(graph).await?)
     }
 }
 
@@ -157,10 +157,16 @@ impl<'a> Workspace<'a> {
         }
     }
 
+    fn java(&self, bundle: v1::JavaBundle, files: StoredFiles) -> Java<'_> {
+        let requester = Requester::Application {
+            tenant: self.task_managers().tenant,
+            uploads: &self.uploads,
+        };
+        Java::new(&self.applications.jobs, requester, bundle, files)
+    }
+
     fn uploads(&self) -> Result<&Uploads> {
-        self.uploads
-            .as_ref()
-            .map_err(|problem| planning_error(problem.clone()))
+        Ok(self.uploads.as_ref().map_err(Problem::clone)?)
     }
 
     async fn open<'u>(&self, url: &'u str, version: &str) -> Result<Object<'u>> {
@@ -190,52 +196,39 @@ impl weir_planning::context::Uploads for Workspace<'_> {
     }
 
     async fn add(&self, artifacts: Vec<&mut v1::Artifact>) -> Result<()> {
-        self.uploads()?
-            .take_all(artifacts)
-            .await
-            .map_err(planning_error)
+        Ok(self.uploads()?.take_all(artifacts).await?)
     }
 
     async fn add_stored(&self, files: &StoredFiles) -> Result<()> {
-        copy_files(&self.applications.env.s3, files, self.uploads()?.url())
-            .await
-            .map_err(planning_error)
+        Ok(copy_files(&self.applications.env.s3, files, self.uploads()?.url()).await?)
     }
 }
 
 #[async_trait]
 impl Inspector for Workspace<'_> {
     fn planner(&self, java: v1::JavaBundle, files: StoredFiles) -> Box<dyn RecordingPlanner + '_> {
-        let requester = Requester::Application {
-            tenant: self.task_managers().tenant,
-            uploads: &self.uploads,
-        };
-        Box::new(Java::new(&self.applications.jobs, requester, java, files))
+        Box::new(self.java(java, files))
     }
 
     async fn inspect_python(&self, sources: v1::PythonSources) -> Result<v1::PythonBundle> {
-        self.profile.check_user_code().map_err(planning_error)?;
-        programs::inspect(self.task_managers(), sources)
-            .await
-            .map_err(planning_error)
+        self.profile.check_user_code()?;
+        let (planner, task) = (self.task_managers(), "inspect the Python functions");
+        let inspected = planner.send(task, |request| request.python = Some(sources));
+        Ok(inspected.await?.python.unwrap_or_default())
     }
 
     async fn run_main(&self, mut program: v1::Program) -> Result<(v1::JobGraph, String)> {
-        self.profile.check_user_code().map_err(planning_error)?;
+        self.profile.check_user_code()?;
         let own = self.uploads()?;
-        let shared = own
-            .for_task_managers(&self.profile)
-            .map_err(planning_error)?;
+        let shared = own.for_task_managers(&self.profile)?;
         let code = StoredFiles::new(own.url(), program.code.iter().chain(&program.jars));
-        copy_files(&self.applications.env.s3, &code, shared.url())
-            .await
-            .map_err(planning_error)?;
+        copy_files(&self.applications.env.s3, &code, shared.url()).await?;
         shared.url().clone_into(&mut program.location);
-        let mut graph = programs::plan(self.task_managers(), program)
-            .await
-            .map_err(planning_error)?;
+        let (planner, task) = (self.task_managers(), "run the program's main()");
+        let planned = planner.send(task, |request| request.program = Some(program));
+        let mut graph = planned.await?.graph.unwrap_or_default();
         let python = weir_job::artifacts::of_python(&mut graph);
-        shared.take_all(python).await.map_err(planning_error)?;
+        shared.take_all(python).await?;
         let mut produced = Vec::new();
         if let Some(job) = &mut graph.hosted {
             produced.extend(hosted::artifacts_mut(job));
@@ -243,14 +236,16 @@ impl Inspector for Workspace<'_> {
         if let Some(java) = &mut graph.java {
             produced.extend(&mut java.jars);
         }
-        shared.take_all(produced).await.map_err(planning_error)?;
+        shared.take_all(produced).await?;
         Ok((graph, shared.url().to_owned()))
     }
 
     async fn compare(&self, tests: v1::PlannedTests) -> Result<v1::ApplicationDiff> {
-        programs::compare(self.task_managers(), tests)
-            .await
-            .map_err(planning_error)
+        let planner = self.task_managers();
+        let compared = planner.send("compare versions", |request| request.tests = Some(tests));
+        let too_old = "the task managers are too old to compare versions; upgrade them";
+        (compared.await?.compared)
+            .ok_or_else(|| Problem::new(ErrorCode::FailedPrecondition, too_old).into())
     }
 
     async fn newest_checkpoint(&self, record: &v1::ApplicationRecord) -> Result<v1::Manifest> {
@@ -262,8 +257,9 @@ impl Inspector for Workspace<'_> {
     }
 
     async fn check_replay(&self, graph: v1::JobGraph) -> Result<Vec<String>> {
-        let checked = programs::check_replay(self.task_managers(), graph).await;
-        checked.map_err(Error::Failed)
+        let planner = self.task_managers();
+        let checked = planner.send("check a replay", |request| request.replay = Some(graph));
+        Ok(checked.await?.retained)
     }
 
     async fn ask_java(
@@ -271,17 +267,9 @@ impl Inspector for Workspace<'_> {
         question: v1::JavaQuestion,
         files: StoredFiles,
     ) -> Result<v1::JavaAnswer> {
-        let requester = Requester::Application {
-            tenant: self.task_managers().tenant,
-            uploads: &self.uploads,
-        };
-        let java = Java::new(
-            &self.applications.jobs,
-            requester,
-            v1::JavaBundle::default(),
-            files,
-        );
-        java.ask(question).await
+        self.java(v1::JavaBundle::default(), files)
+            .ask(question)
+            .await
     }
 
     async fn check_connections(
@@ -289,16 +277,11 @@ impl Inspector for Workspace<'_> {
         tables: Vec<v1::TableUse>,
         timeout: Duration,
     ) -> Result<Vec<v1::TableConnection>> {
-        let checking = programs::check_connections(self.task_managers(), tables);
+        let checking = self.task_managers().check_connections(tables);
         let checked = tokio::time::timeout(timeout, checking).await;
-        checked
-            .unwrap_or_else(|_| {
-                Err(Problem::new(
-                    ErrorCode::Timeout,
-                    "no task manager has answered in time",
-                ))
-            })
-            .map_err(planning_error)
+        let timed_out =
+            |_| Problem::new(ErrorCode::Timeout, "no task manager has answered in time");
+        Ok(checked.map_err(timed_out)??)
     }
 }
 
@@ -314,20 +297,15 @@ pub(super) async fn plan_stored(
         .as_deref()
         .and_then(|record| Some((record, record.version(number)?)));
     let (record, version) = found.ok_or_else(|| Refusal::no_version(name, number))?;
-    let (directory, spec) = (
-        record.directory_of(version),
-        version.spec.clone().unwrap_or_default(),
-    );
-    let workspace =
-        Workspace::of_version(applications, record, version, &spec).map_err(planning_error)?;
+    let directory = record.directory_of(version);
+    let spec = version.spec.clone().unwrap_or_default();
+    let workspace = Workspace::of_version(applications, record, version, &spec)?;
     let planned =
         weir_planning::resume::plan_stored(workspace.candidate(), number, restore).await?;
     for warning in &planned.warnings {
         tracing::warn!(application = name, "version {number}: {warning}");
     }
-    store_artifacts(&applications.env.s3, &planned.artifacts, &directory)
-        .await
-        .map_err(planning_error)?;
+    store_artifacts(&applications.env.s3, &planned.artifacts, &directory).await?;
     Ok(planned.summary)
 }
 
@@ -340,7 +318,6 @@ pub async fn drop_replication_slots(
         return Ok(());
     };
     let spec = version.spec.clone().unwrap_or_default();
-    let workspace =
-        Workspace::of_version(applications, record, version, &spec).map_err(planning_error)?;
+    let workspace = Workspace::of_version(applications, record, version, &spec)?;
     weir_planning::cdc::drop_slots(workspace.candidate()).await
 }

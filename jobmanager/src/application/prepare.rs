@@ -40,26 +40,16 @@ pub(super) async fn job(
     profile: &str,
     restore: &v1::Restore,
 ) -> Result<Outcome, Setback> {
-    let record = read(applications, name)
-        .0
-        .ok_or_else(|| no_version(number))?;
+    let record = applications.term.view().application(name);
+    let record = record.ok_or_else(|| no_version(number))?;
     let version = record.version(number).ok_or_else(|| no_version(number))?;
     let profile = Profile::recorded(&applications.storage, profile)?.limited_by(version);
     let mut graph = graph(applications, &record, number, parallelism, &profile.name).await?;
     profile.check_graph(&graph).await?;
-    inherit_allowances(
-        context(applications, Some(&record)),
-        &record,
-        version,
-        restore,
-        &mut graph,
-    )
-    .await
-    .map_err(Setback::retrying_outages)?;
-    let Launch {
-        mut pending,
-        mut own,
-    } = check_state(applications, name, number, &mut graph, restore).await?;
+    let stored = context(applications, Some(&record));
+    let inherited = inherit_allowances(stored, &record, version, restore, &mut graph).await;
+    inherited.map_err(Setback::retrying_outages)?;
+    let mut launch = check_state(applications, name, number, &mut graph, restore).await?;
     if applications.term.view().cluster_version() < MAX_CLUSTER_VERSION {
         // Without the graph of its writer, a snapshot fits only the same plan.
         let point = restore_point(applications, name, restore)?;
@@ -70,15 +60,14 @@ pub(super) async fn job(
             storable.map_err(|error| Setback::Transient(error.to_string()))?;
         }
         (graph.ledger, graph.restored_graph) = (None, Vec::new());
-        [&mut pending, &mut own]
-            .into_iter()
-            .for_each(downgrade_ledger);
+        downgrade_ledger(&mut launch.pending);
+        downgrade_ledger(&mut launch.own);
     }
     let storable = applications.term.view().check_storable(&graph);
     storable.map_err(|error| Setback::failed(error.to_string()))?;
     Ok(Outcome::Prepared {
         graph: Arc::new(graph),
-        ledgers: Some(Box::new((pending, own))),
+        ledgers: Some(Box::new((launch.pending, launch.own))),
     })
 }
 
@@ -157,14 +146,8 @@ async fn check_state(
         None => None,
     };
     let record = read(applications, name).0;
-    let prepared = launch::prepare(
-        context(applications, record.as_deref()),
-        number,
-        graph,
-        restored,
-    )
-    .await;
-    prepared.map_err(Setback::from)
+    let context = context(applications, record.as_deref());
+    Ok(launch::prepare(context, number, graph, restored).await?)
 }
 
 /// Reads only the manifest, because task managers verify the files that they load. `None` for a savepoint of Flink.

@@ -93,14 +93,8 @@ pub(super) async fn automatically(applications: &Arc<Applications>) {
 }
 
 async fn recover_lost(applications: &Arc<Applications>) -> Result<(), RequestError> {
-    let (selection, mut response) = survey(
-        applications,
-        Wanted::Named {
-            name: &applications.env.cluster_id,
-        },
-        false,
-    )
-    .await?;
+    let name = &applications.env.cluster_id;
+    let (selection, mut response) = survey(applications, Wanted::Named { name }, false).await?;
     check_lost(applications, &selection, &response.storage, |_| true).await?;
     let intent = Intent {
         caller: "recovery",
@@ -136,10 +130,7 @@ async fn check_lost(
                 "{} is still running; to take over anyway, run `weir cluster recover --from-cluster {id}`",
                 backup.describe_owner(&own_id)
             );
-            return Err(RequestError::Failed(Problem::new(
-                ErrorCode::OtherCluster,
-                message,
-            )));
+            return Err(RequestError::failed(ErrorCode::OtherCluster, message));
         }
         break;
     }
@@ -154,10 +145,10 @@ async fn survey(
 ) -> Result<(Selection, v1::RecoverApplicationsResponse), RequestError> {
     let settled = tokio::time::timeout(SETTLE_TIMEOUT, settle(applications)).await;
     settled.map_err(|_| {
-        RequestError::Failed(Problem::new(
+        RequestError::failed(
             ErrorCode::Unavailable,
             "timed out while checking which applications this cluster owns",
-        ))
+        )
     })??;
     let mut response = v1::RecoverApplicationsResponse {
         storage: files::root(&applications.storage)?,
@@ -198,9 +189,8 @@ async fn survey(
         }
     }
     let selection = select(&applications.term.view(), found, wanted);
-    let selection = selection.map_err(|error| {
-        RequestError::Failed(Problem::new(ErrorCode::Invalid, error.to_string()))
-    })?;
+    let selection =
+        selection.map_err(|error| RequestError::failed(ErrorCode::Invalid, error.to_string()))?;
     response.catalog_entries = selection
         .catalogs
         .iter()
@@ -219,12 +209,7 @@ async fn survey(
 
 /// Waits until the log says which applications this cluster has lost, and their jobs have ended.
 async fn settle(applications: &Applications) -> Result<(), BackupError> {
-    let records: Vec<_> = applications
-        .term
-        .view()
-        .application_records()
-        .cloned()
-        .collect();
+    let records = Vec::from_iter(applications.term.view().application_records().cloned());
     for record in records {
         let is_pending = || {
             let current = applications.term.view().application(&record.name);
@@ -234,13 +219,8 @@ async fn settle(applications: &Applications) -> Result<(), BackupError> {
                     || current.state().replay.is_some()
             })
         };
-        match guard::secure(
-            &applications.storage,
-            &record.state().directory,
-            Check::Always,
-        )
-        .await
-        {
+        let directory = &record.state().directory;
+        match guard::secure(&applications.storage, directory, Check::Always).await {
             Err(BackupError::Taken(_)) => {
                 while is_pending() {
                     tokio::time::sleep(SETTLE_INTERVAL).await;
@@ -270,14 +250,11 @@ async fn take_over(
         .map(|found| found.backup.owner().identity.clone())
         .collect();
     for predecessor in predecessors {
-        propose(
-            applications,
-            Command::Recover(v1::RecoverCommand {
-                predecessor,
-                application: None,
-            }),
-        )
-        .await?;
+        let recover = v1::RecoverCommand {
+            predecessor,
+            application: None,
+        };
+        applications.term.propose(Command::Recover(recover)).await?;
     }
     let (mut backups, mut summaries) = (Vec::new(), Vec::new());
     for (found, later) in selection.applications.iter().zip(later_checkpoints) {
@@ -286,12 +263,8 @@ async fn take_over(
         })
         .await?;
         let summary = summary(found, &backup);
-        report(
-            response,
-            found,
-            summary.clone(),
-            later.advice(found, &backup),
-        );
+        let advice = later.advice(found, &backup);
+        report(response, found, summary.clone(), advice);
         summaries.push(summary);
         backups.extend(backup.application().cloned());
     }
@@ -312,14 +285,11 @@ async fn take_over(
         })
     });
     for backup in &backups {
-        propose(
-            applications,
-            Command::Recover(v1::RecoverCommand {
-                application: Some(backup.clone()),
-                ..Default::default()
-            }),
-        )
-        .await?;
+        let recover = v1::RecoverCommand {
+            application: Some(backup.clone()),
+            ..Default::default()
+        };
+        applications.term.propose(Command::Recover(recover)).await?;
     }
     for job in backups
         .iter()
@@ -334,15 +304,6 @@ async fn take_over(
         tracing::info!(application = %summary.name, "recovered from cluster {}", summary.cluster);
     }
     Ok(())
-}
-
-async fn propose(applications: &Applications, command: Command) -> Result<(), RequestError> {
-    applications
-        .term
-        .propose(command)
-        .await
-        .map(drop)
-        .map_err(RequestError::from)
 }
 
 fn entries(found: &Found) -> &[v1::CatalogEntry] {
@@ -363,7 +324,8 @@ async fn merge_catalog(applications: &Applications, found: &Found) -> Result<(),
         changes: entries(found).iter().map(change).collect(),
     };
     if !update.changes.is_empty() {
-        propose(applications, Command::UpdateCatalog(update)).await?;
+        let update = Command::UpdateCatalog(update);
+        applications.term.propose(update).await?;
     }
     if found.backup.owner().owner_id == applications.term.view().cluster.owner_id {
         guard::seize(&applications.storage, &found.directory, |newest| {
@@ -433,10 +395,8 @@ fn report(
 }
 
 fn summary(found: &Found, recovered: &v1::Backup) -> v1::RecoveredApplication {
-    let (record, point) = (
-        recovered.record().cloned().unwrap_or_default(),
-        recovered.latest_state().unwrap_or_default(),
-    );
+    let record = recovered.record().cloned().unwrap_or_default();
+    let point = recovered.latest_state().unwrap_or_default();
     let state = record.state();
     let start = state
         .queue

@@ -19,10 +19,14 @@ pub enum RequestError {
     #[error(transparent)]
     Log(#[from] ProposeError),
     #[error(transparent)]
-    Failed(Problem),
+    Failed(#[from] Problem),
 }
 
 impl RequestError {
+    pub(super) fn failed(code: ErrorCode, message: impl Into<String>) -> Self {
+        Self::Failed(Problem::new(code, message))
+    }
+
     /// Whether the same request may succeed later.
     pub fn may_pass(self) -> bool {
         let problem = match self {

@@ -20,17 +20,7 @@ use crate::storage::files;
 /// How often a request is retried when the record changes under it.
 const CONFLICTS_MAX: u32 = 50;
 
-/// The operation that fulfills a request. `None` if there is nothing to do.
-type Answer = Result<Option<v1::ApplicationOperation>, RequestError>;
-
-/// Returns once the operation is in the log.
-pub async fn request(applications: &Arc<Applications>, name: &str, request: Request) -> Answer {
-    Ok(submit(applications, name, request, None, |_| Ok(()))
-        .await?
-        .operation)
-}
-
-/// Like [`request`]. A deployment with a new version needs its artifacts.
+/// Returns once the operation is in the log. A deployment with a new version needs its artifacts.
 pub async fn submit(
     applications: &Arc<Applications>,
     name: &str,
@@ -38,33 +28,31 @@ pub async fn submit(
     artifacts: Option<Artifacts>,
     authorize: impl Fn(&v1::ApplicationRecord) -> Result<(), Problem>,
 ) -> Result<Accepted, RequestError> {
+    let Applications {
+        env, term, storage, ..
+    } = &**applications;
     // A request that changes nothing is answered from the local state, which must be current.
-    applications.term.raft.read_barrier().await?;
+    term.raft.read_barrier().await?;
     let mut stored = None;
     for _ in 0..CONFLICTS_MAX {
-        let record = applications.term.view().application(name);
+        let record = term.view().application(name);
         // Another team may have created the application while the request was planned.
         if let Some(record) = &record {
-            authorize(record).map_err(RequestError::Failed)?;
+            authorize(record)?;
         }
-        let profile = applications
-            .env
-            .config
-            .profiles
-            .effective(request.command.profile());
-        let record = match (record, &artifacts) {
-            (Some(record), _) => record,
-            (None, None) if matches!(request.command, Command::ImportSnapshot { .. }) => Arc::new(
-                blank_at(applications, name, &name.replace('/', "-"), profile)?,
-            ),
-            (None, None) => return Err(Refusal::NoApplication(name.to_owned()).into()),
-            (None, Some(_)) => Arc::new(blank(applications, name, profile)?),
+        let is_import = matches!(request.command, Command::ImportSnapshot { .. });
+        let record = match record {
+            Some(record) => record,
+            None if is_import || artifacts.is_some() => {
+                Arc::new(blank(applications, name, &request.command)?)
+            }
+            None => return Err(Refusal::NoApplication(name.to_owned()).into()),
         };
-        let mut accepted = reconcile::accept(&record, &request, applications.env.clock.now_ms())?;
+        let mut accepted = reconcile::accept(&record, &request, env.clock.now_ms())?;
         let Some(change) = accepted.change.take() else {
             return Ok(accepted);
         };
-        let conflict = applications.term.view().snapshot_conflict(&change);
+        let conflict = term.view().snapshot_conflict(&change);
         if let Some(snapshot) = conflict {
             return Err(Refusal::SnapshotExists(snapshot.to_owned()).into());
         }
@@ -73,26 +61,26 @@ pub async fn submit(
             let url = record.directory_of(version);
             if stored.as_ref() != Some(&url) {
                 check_owner(applications, &record).await?;
-                files::store_artifacts(&applications.env.s3, artifacts, &url).await?;
+                files::store_artifacts(&env.s3, artifacts, &url).await?;
                 stored = Some(url);
             }
         }
         // The state may have been released since the request has read it.
         if let Some(location) = request.command.savepoint() {
-            applications.term.view().check_retained(location)?;
+            term.view().check_retained(location)?;
         }
         let command = MetaCommand::ChangeApplication(v1::ChangeApplicationCommand {
             change: Some(change),
             ..Default::default()
         });
-        match applications.term.propose(command).await {
+        match term.propose(command).await {
             Ok(_) => {
                 super::ensure_driver(applications, name);
                 applications.wake(name);
                 applications.announce_change();
                 if request.command.savepoint().is_some() {
                     // Other clusters find the reference in the backup. After a failure, the driver writes it.
-                    let secured = guard::secure(&applications.storage, directory, Check::IfChanged);
+                    let secured = guard::secure(storage, directory, Check::IfChanged);
                     let _ = tokio::time::timeout(borrowers::TIMEOUT, secured).await;
                 }
                 return Ok(accepted);
@@ -102,11 +90,8 @@ pub async fn submit(
                 if record.revision == 0 {
                     // No record will ever refer to this directory.
                     let path = directory.clone();
-                    applications
-                        .storage
-                        .collect(&Candidate::UnusedDirectory { path })
-                        .await
-                        .ok();
+                    let unused = Candidate::UnusedDirectory { path };
+                    storage.collect(&unused).await.ok();
                 }
                 if !matches!(error, ProposeError::Refused(_)) {
                     return Err(error.into());
@@ -122,11 +107,8 @@ async fn check_owner(
     applications: &Applications,
     record: &v1::ApplicationRecord,
 ) -> Result<(), Refusal> {
-    let secured = guard::secure(
-        &applications.storage,
-        &record.state().directory,
-        Check::Always,
-    );
+    let directory = &record.state().directory;
+    let secured = guard::secure(&applications.storage, directory, Check::Always);
     if record.revision > 0
         && let Ok(Err(BackupError::Taken(owner))) =
             tokio::time::timeout(files::WRITE_TIMEOUT, secured).await
@@ -139,50 +121,29 @@ async fn check_owner(
     Ok(())
 }
 
-/// Gives an application task managers of its own from now on.
-pub async fn isolate(applications: &Arc<Applications>, name: &str, reason: String) -> Answer {
-    let isolation = Request {
-        request_id: String::new(),
-        requested_by: "provisioner".to_owned(),
-        reason,
-        precondition: None,
-        command: Command::Isolate,
-    };
-    request(applications, name, isolation).await
-}
-
-/// The record of an application that does not exist yet.
-fn blank(
-    applications: &Applications,
-    name: &str,
-    profile: &str,
-) -> Result<v1::ApplicationRecord, RequestError> {
-    check_name(name).map_err(|error| Refusal::Invalid(format!("name: {error}")))?;
-    blank_at(
-        applications,
-        name,
-        &format!("{name}-{}", new_directory_id()),
-        profile,
-    )
-}
-
 pub fn new_directory_id() -> String {
     let digits = weir_common::storage_layout::ID_DIGITS;
     format!("{:0digits$x}", rand::random::<u64>() >> (64 - 4 * digits))
 }
 
-fn blank_at(
+/// The record of an application that does not exist yet, or of an import.
+fn blank(
     applications: &Applications,
     name: &str,
-    directory: &str,
-    profile: &str,
+    command: &Command,
 ) -> Result<v1::ApplicationRecord, RequestError> {
-    let root = files::root(&applications.storage)?;
+    let directory = if matches!(command, Command::ImportSnapshot { .. }) {
+        name.replace('/', "-")
+    } else {
+        check_name(name).map_err(|error| Refusal::Invalid(format!("name: {error}")))?;
+        format!("{name}-{}", new_directory_id())
+    };
+    let profiles = &applications.env.config.profiles;
     Ok(v1::ApplicationRecord {
         name: name.to_owned(),
         state: Some(v1::ApplicationState {
-            directory: format!("{root}/{directory}"),
-            profile: profile.to_owned(),
+            directory: format!("{}/{directory}", files::root(&applications.storage)?),
+            profile: profiles.effective(command.profile()).to_owned(),
             ..Default::default()
         }),
         ..Default::default()

@@ -15,6 +15,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use weir_common::ids::SubtaskId;
 use weir_proto::v1;
+use weir_proto::v1::pending_checkpoint::Phase;
 
 use super::storage::totals;
 use itertools::Itertools;
@@ -30,15 +31,6 @@ pub const TOO_MANY_FAILURES: &str =
 const FINAL_TRIES: u32 = 3;
 /// The longest checkpoint interval while the job has no checkpoint to recover from.
 const URGENT_INTERVAL_MS: i64 = 5000;
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Phase {
-    Allocating,
-    Collecting,
-    Publishing,
-    Recording,
-    Committing,
-}
 
 #[derive(Debug, Clone)]
 struct Pending {
@@ -88,6 +80,8 @@ pub struct Coordinator {
     pub failed: u64,
     /// Why the last one failed.
     pub last_failure: String,
+    /// What the current step has asked for.
+    out: Vec<Request>,
 }
 
 impl Coordinator {
@@ -132,7 +126,7 @@ impl Coordinator {
     /// The snapshot that is not in the log yet, nor on its way there.
     pub fn under_way(&self) -> Option<u64> {
         let pending = self.pending.as_ref()?;
-        let may_be_dropped = matches!(pending.phase, Phase::Collecting | Phase::Publishing);
+        let may_be_dropped = matches!(pending.phase, Phase::Snapshotting | Phase::WritingManifest);
         may_be_dropped.then_some(pending.id)
     }
 
@@ -168,44 +162,57 @@ impl Coordinator {
 
     /// Takes one event and gives what is to be done.
     pub fn step(&mut self, now_ms: i64, event: Event) -> Vec<Request> {
-        let mut out = Vec::new();
+        // The ID is 0 while it is being allocated.
+        let current = (self.pending.as_ref()).map(|pending| (pending.id, pending.phase));
+        let is = |id: u64, phase: Phase| current == Some((id, phase));
         match event {
-            Event::Tick => self.check_timeout(now_ms, &mut out),
+            Event::Tick => self.check_timeout(now_ms),
             Event::MinInterval(interval_ms) => self.min_interval_ms = interval_ms,
             Event::Wanted(purpose) => self.wanted.push_back(purpose),
-            Event::Allocated(result) => self.allocated(now_ms, result, &mut out),
+            Event::Allocated(result) if is(0, Phase::Starting) => match result {
+                Ok(id) => self.allocated(now_ms, id),
+                Err(reason) => self.fail(now_ms, reason, Vec::new()),
+            },
             Event::Acknowledged {
                 id,
                 subtask,
                 operators,
-            } => self.acknowledged(now_ms, id, subtask, operators, &mut out),
+            } if is(id, Phase::Snapshotting) => self.acknowledged(now_ms, subtask, operators),
             Event::Declined {
                 id,
                 subtask,
                 reason,
-            } => {
-                if self.is(id, &[Phase::Collecting]) {
-                    self.fail(now_ms, reason, Vec::from_iter(subtask), &mut out);
+            } if is(id, Phase::Snapshotting) => self.fail(now_ms, reason, Vec::from_iter(subtask)),
+            Event::Published { id, result } if is(id, Phase::WritingManifest) => match result {
+                Ok(path) => self.published(now_ms, path),
+                Err(reason) => self.fail(now_ms, reason, Vec::new()),
+            },
+            Event::Recorded { id, result } if is(id, Phase::Recording) => match result {
+                Ok(()) => self.recorded(now_ms),
+                Err(reason) => self.fail(now_ms, reason, Vec::new()),
+            },
+            Event::Committed { id, result } => {
+                // Otherwise it is the last word of an earlier leader, repeated by this one.
+                if is(id, Phase::Committing) {
+                    self.committed(now_ms, &result);
+                }
+                if let Err(reason) = result {
+                    let reason = not_committed(id, &reason);
+                    self.out
+                        .push(Request::FailOver(reason, Culprits::default()));
                 }
             }
-            Event::Published { id, result } => self.published(now_ms, id, result, &mut out),
-            Event::Recorded { id, result } => self.recorded(now_ms, id, result, &mut out),
-            Event::Committed { id, result } => self.committed(now_ms, id, result, &mut out),
+            // About a snapshot that has ended, or has passed that phase.
+            _ => {}
         }
         let ends = |request: &Request| matches!(request, Request::FailOver(..));
-        if !out.iter().any(ends) {
-            self.begin_next(now_ms, &mut out);
+        if !self.out.iter().any(ends) {
+            self.begin_next(now_ms);
         }
-        out
+        std::mem::take(&mut self.out)
     }
 
-    fn is(&self, id: u64, phases: &[Phase]) -> bool {
-        self.pending
-            .as_ref()
-            .is_some_and(|pending| pending.id == id && phases.contains(&pending.phase))
-    }
-
-    fn begin_next(&mut self, now_ms: i64, out: &mut Vec<Request>) {
+    fn begin_next(&mut self, now_ms: i64) {
         if self.pending.is_some() {
             return;
         }
@@ -219,7 +226,7 @@ impl Coordinator {
         };
         self.pending = Some(Pending {
             purpose,
-            phase: Phase::Allocating,
+            phase: Phase::Starting,
             id: 0,
             started_ms: now_ms,
             acknowledged: BTreeMap::new(),
@@ -228,71 +235,52 @@ impl Coordinator {
             fingerprint: None,
             previous: None,
         });
-        out.push(Request::Allocate);
+        self.out.push(Request::Allocate);
     }
 
-    fn allocated(&mut self, now_ms: i64, result: Result<u64, String>, out: &mut Vec<Request>) {
-        let Some(pending) = self
-            .pending
-            .as_mut()
-            .filter(|pending| pending.phase == Phase::Allocating)
-        else {
+    fn allocated(&mut self, now_ms: i64, id: u64) {
+        let Some(pending) = &mut self.pending else {
             return;
         };
-        match result {
-            Ok(id) => {
-                pending.id = id;
-                pending.started_ms = now_ms;
-                pending.phase = Phase::Collecting;
-                let may_overtake = match pending.purpose {
-                    Purpose::Periodic | Purpose::Relocate | Purpose::AfterSavepoint { .. } => true,
-                    Purpose::Rescale => self.settings.rescales_unaligned,
-                    Purpose::Final | Purpose::Savepoint { .. } | Purpose::Stop { .. } => false,
-                };
-                out.push(Request::Trigger {
-                    id,
-                    kind: pending.purpose.kind(),
-                    savepoint_base: pending.purpose.savepoint_base().to_owned(),
-                    stop_sources: pending.purpose.stops_sources(),
-                    drain: pending.purpose.drains(),
-                    unaligned_after_ms: self.settings.unaligned_after_ms.filter(|_| may_overtake),
-                    begins_journals: matches!(
-                        pending.purpose,
-                        Purpose::Rescale | Purpose::Relocate
-                    ),
-                });
-            }
-            Err(reason) => self.fail(now_ms, reason, Vec::new(), out),
-        }
+        pending.id = id;
+        pending.started_ms = now_ms;
+        pending.phase = Phase::Snapshotting;
+        let may_overtake = match pending.purpose {
+            Purpose::Periodic | Purpose::Relocate | Purpose::AfterSavepoint { .. } => true,
+            Purpose::Rescale => self.settings.rescales_unaligned,
+            Purpose::Final | Purpose::Savepoint { .. } | Purpose::Stop { .. } => false,
+        };
+        self.out.push(Request::Trigger {
+            id,
+            kind: pending.purpose.kind(),
+            savepoint_base: pending.purpose.savepoint_base().to_owned(),
+            stop_sources: pending.purpose.stops_sources(),
+            drain: pending.purpose.drains(),
+            unaligned_after_ms: self.settings.unaligned_after_ms.filter(|_| may_overtake),
+            begins_journals: matches!(pending.purpose, Purpose::Rescale | Purpose::Relocate),
+        });
     }
 
     fn acknowledged(
         &mut self,
         now_ms: i64,
-        id: u64,
         subtask: SubtaskId,
         operators: Vec<v1::OperatorSnapshot>,
-        out: &mut Vec<Request>,
     ) {
-        if !self.is(id, &[Phase::Collecting]) || !self.subtasks.contains(&subtask) {
-            return;
-        }
-        let Some(pending) = self.pending.as_mut() else {
+        let is_known = self.subtasks.contains(&subtask);
+        let Some(pending) = self.pending.as_mut().filter(|_| is_known) else {
             return;
         };
         pending.acknowledged.insert(subtask, operators);
         if pending.acknowledged.len() < self.subtasks.len() {
             return;
         }
-        pending.phase = Phase::Publishing;
+        pending.phase = Phase::WritingManifest;
         let operators: Vec<v1::OperatorSnapshot> = std::mem::take(&mut pending.acknowledged)
             .into_values()
             .flatten()
             .collect();
-        let totals = totals(&operators);
-        pending.info.state_bytes = totals.state_bytes;
-        pending.info.uploaded_bytes = totals.uploaded_bytes;
-        pending.info.in_flight_bytes = totals.in_flight_bytes;
+        pending.info = totals(&operators);
         let is_checkpoint = pending.purpose.kind() == v1::SnapshotKind::Checkpoint;
         if let Some(copies) = self.settings.copies_of_unchanged.filter(|_| is_checkpoint) {
             let fingerprint = Fingerprint::of(&operators);
@@ -301,12 +289,12 @@ impl Coordinator {
                 stored.and_then(|stored| stored.covering(fingerprint, copies, now_ms))
             {
                 pending.finish(path.to_owned(), now_ms);
-                return out.push(Request::Unchanged(pending.info.clone()));
+                return self.out.push(Request::Unchanged(pending.info.clone()));
             }
             pending.fingerprint = Some(fingerprint);
         }
-        out.push(Request::Publish {
-            id,
+        self.out.push(Request::Publish {
+            id: pending.id,
             kind: pending.purpose.kind(),
             savepoint_base: pending.purpose.savepoint_base().to_owned(),
             drained: pending.purpose.drains(),
@@ -314,75 +302,39 @@ impl Coordinator {
         });
     }
 
-    fn published(
-        &mut self,
-        now_ms: i64,
-        id: u64,
-        result: Result<String, String>,
-        out: &mut Vec<Request>,
-    ) {
-        if !self.is(id, &[Phase::Publishing]) {
+    fn published(&mut self, now_ms: i64, path: String) {
+        let Some(pending) = &mut self.pending else {
             return;
+        };
+        pending.finish(path, now_ms);
+        // Until the log has answered, either checkpoint may be the restore point.
+        pending.previous = self.stored.take();
+        self.out.push(Request::Record(pending.info.clone()));
+    }
+
+    fn recorded(&mut self, now_ms: i64) {
+        let Some(pending) = &mut self.pending else {
+            return;
+        };
+        pending.phase = Phase::Committing;
+        self.failures_in_row = 0;
+        if let Some(fingerprint) = pending.fingerprint {
+            let (previous, path) = (pending.previous.as_ref(), pending.info.path.clone());
+            self.stored = Some(Stored::after(previous, fingerprint, path, now_ms));
         }
-        match (result, self.pending.as_mut()) {
-            (Ok(path), Some(pending)) => {
-                pending.finish(path, now_ms);
-                // Until the log has answered, either checkpoint may be the restore point.
-                pending.previous = self.stored.take();
-                out.push(Request::Record(pending.info.clone()));
-            }
-            (Err(reason), _) => self.fail(now_ms, reason, Vec::new(), out),
-            (Ok(_), None) => {}
+        self.out.push(Request::Notify {
+            id: pending.id,
+            completed: true,
+        });
+        self.urgent &= pending.info.savepoint;
+        if let Purpose::AfterSavepoint { ticket, savepoint } = &pending.purpose {
+            self.out
+                .push(Request::Answer(*ticket, Ok(savepoint.clone())));
+            pending.purpose = Purpose::Periodic;
         }
     }
 
-    fn recorded(
-        &mut self,
-        now_ms: i64,
-        id: u64,
-        result: Result<(), String>,
-        out: &mut Vec<Request>,
-    ) {
-        if !self.is(id, &[Phase::Recording]) {
-            return;
-        }
-        match (result, self.pending.as_mut()) {
-            (Ok(()), Some(pending)) => {
-                pending.phase = Phase::Committing;
-                self.failures_in_row = 0;
-                if let Some(fingerprint) = pending.fingerprint {
-                    let (previous, path) = (pending.previous.as_ref(), pending.info.path.clone());
-                    self.stored = Some(Stored::after(previous, fingerprint, path, now_ms));
-                }
-                out.push(Request::Notify {
-                    id,
-                    completed: true,
-                });
-                self.urgent &= pending.info.savepoint;
-                if let Purpose::AfterSavepoint { ticket, savepoint } = &pending.purpose {
-                    out.push(Request::Answer(*ticket, Ok(savepoint.clone())));
-                    pending.purpose = Purpose::Periodic;
-                }
-            }
-            (Err(reason), _) => self.fail(now_ms, reason, Vec::new(), out),
-            (Ok(()), None) => {}
-        }
-    }
-
-    fn committed(
-        &mut self,
-        now_ms: i64,
-        id: u64,
-        result: Result<(), String>,
-        out: &mut Vec<Request>,
-    ) {
-        if !self.is(id, &[Phase::Committing]) {
-            // The last word of an earlier leader, repeated by this one.
-            if let Err(reason) = result {
-                out.push(commit_failed(id, &reason));
-            }
-            return;
-        }
+    fn committed(&mut self, now_ms: i64, result: &Result<(), String>) {
         let Some(pending) = self.pending.take() else {
             return;
         };
@@ -392,16 +344,16 @@ impl Coordinator {
             // The user may move the savepoint once told, so a checkpoint has to replace it first.
             Purpose::Savepoint { ticket, .. } => {
                 let savepoint = pending.info.path;
-                match &result {
+                match result {
                     Err(reason) => {
-                        let error = still_needed(&savepoint, &not_committed(id, reason));
-                        out.push(Request::Answer(ticket, Err(error)));
+                        let error = still_needed(&savepoint, &not_committed(pending.id, reason));
+                        self.out.push(Request::Answer(ticket, Err(error)));
                     }
                     Ok(()) if self.settings.checkpoint_after_savepoint => {
                         let next = Purpose::AfterSavepoint { ticket, savepoint };
                         self.wanted.push_front(next);
                     }
-                    Ok(()) => out.push(Request::Answer(ticket, Ok(savepoint))),
+                    Ok(()) => self.out.push(Request::Answer(ticket, Ok(savepoint))),
                 }
             }
             Purpose::Final | Purpose::Stop { .. } | Purpose::Rescale | Purpose::Relocate
@@ -409,27 +361,24 @@ impl Coordinator {
             {
                 // What follows starts from this one; a periodic one may be due already.
                 self.stop_periodic();
-                out.push(Request::Settled(pending.info.path));
+                self.out.push(Request::Settled(pending.info.path));
             }
             _ => {}
         }
-        if let Err(reason) = result {
-            out.push(commit_failed(id, &reason));
-        }
     }
 
-    fn check_timeout(&mut self, now_ms: i64, out: &mut Vec<Request>) {
+    fn check_timeout(&mut self, now_ms: i64) {
         let Some(pending) = &self.pending else {
             return;
         };
-        let waits = matches!(pending.phase, Phase::Collecting | Phase::Publishing);
+        let waits = matches!(pending.phase, Phase::Snapshotting | Phase::WritingManifest);
         if !waits || now_ms - pending.started_ms < self.settings.timeout_ms {
             return;
         }
         let timeout_ms = self.settings.timeout_ms;
-        if pending.phase == Phase::Publishing {
+        if pending.phase == Phase::WritingManifest {
             let reason = format!("timed out after {timeout_ms} ms while writing the manifest");
-            return self.fail(now_ms, reason, Vec::new(), out);
+            return self.fail(now_ms, reason, Vec::new());
         }
         let missing = self.subtasks.iter().copied();
         let missing: Vec<SubtaskId> = missing
@@ -441,17 +390,11 @@ impl Coordinator {
             pending.acknowledged.len(),
             self.subtasks.len()
         );
-        self.fail(now_ms, reason, missing, out);
+        self.fail(now_ms, reason, missing);
     }
 
     /// `subtasks` declined the snapshot or did not acknowledge it in time.
-    fn fail(
-        &mut self,
-        now_ms: i64,
-        reason: String,
-        subtasks: Vec<SubtaskId>,
-        out: &mut Vec<Request>,
-    ) {
+    fn fail(&mut self, now_ms: i64, reason: String, subtasks: Vec<SubtaskId>) {
         let Some(pending) = self.pending.take() else {
             return;
         };
@@ -464,14 +407,14 @@ impl Coordinator {
             self.failures_in_row += 1;
         }
         if pending.id != 0 {
-            out.push(Request::Notify {
+            self.out.push(Request::Notify {
                 id: pending.id,
                 completed: false,
             });
         }
         let fail_over = match pending.purpose {
             Purpose::Savepoint { ticket, .. } => {
-                out.push(Request::Answer(ticket, Err(reason)));
+                self.out.push(Request::Answer(ticket, Err(reason)));
                 None
             }
             Purpose::Stop { base, .. } if base.is_empty() => {
@@ -488,18 +431,20 @@ impl Coordinator {
             }
             Purpose::AfterSavepoint { ticket, savepoint } => {
                 let why = format!("the checkpoint after it failed: {reason}");
-                out.push(Request::Answer(ticket, Err(still_needed(&savepoint, &why))));
+                self.out
+                    .push(Request::Answer(ticket, Err(still_needed(&savepoint, &why))));
                 self.too_many_failures()
             }
             Purpose::Rescale | Purpose::Relocate => {
-                out.push(Request::NotMoved(reason));
+                self.out.push(Request::NotMoved(reason));
                 self.too_many_failures()
             }
             Purpose::Periodic => self.too_many_failures(),
         };
         let failures = self.failures_in_row.max(1);
         let culprits = Culprits { subtasks, failures };
-        out.extend(fail_over.map(|reason| Request::FailOver(reason, culprits)));
+        self.out
+            .extend(fail_over.map(|reason| Request::FailOver(reason, culprits)));
     }
 
     fn too_many_failures(&self) -> Option<String> {
@@ -525,10 +470,6 @@ impl Coordinator {
             *due = (started_ms + interval_ms).max(now_ms + self.settings.min_pause_ms);
         }
     }
-}
-
-fn commit_failed(id: u64, reason: &str) -> Request {
-    Request::FailOver(not_committed(id, reason), Culprits::default())
 }
 
 fn not_committed(id: u64, reason: &str) -> String {

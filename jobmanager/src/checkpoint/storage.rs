@@ -6,7 +6,7 @@ use weir_connectors_api::ConnectorRegistry;
 use weir_edits::fit;
 use weir_proto::v1;
 use weir_snapshot::recovery::{Candidate, Verify, examine};
-use weir_snapshot::{Publication, SnapshotError, Store, commit, locate, paths, publish};
+use weir_snapshot::{Publication, SnapshotError, Store, locate, paths, publish};
 
 use super::fall_back::{FallBack, Next};
 
@@ -46,20 +46,9 @@ pub fn place_of(checkpoint_base: &str, savepoint_base: &str, id: u64) -> Place {
     }
 }
 
-/// Sizes of a snapshot.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Totals {
-    /// All of it, with files that other snapshots have, too.
-    pub state_bytes: u64,
-    /// Newly uploaded for it.
-    pub uploaded_bytes: u64,
-    /// Rows that its barriers have overtaken.
-    pub in_flight_bytes: u64,
-}
-
-/// Adds up what the operators have in a snapshot.
-pub fn totals(operators: &[v1::OperatorSnapshot]) -> Totals {
-    let mut totals = Totals::default();
+/// Adds up what the operators have in a snapshot. Only the sizes are set.
+pub fn totals(operators: &[v1::OperatorSnapshot]) -> v1::CheckpointInfo {
+    let mut totals = v1::CheckpointInfo::default();
     for operator in operators {
         if let Some(keyed) = &operator.keyed {
             totals.state_bytes += keyed.files.iter().map(|file| file.size_bytes).sum::<u64>();
@@ -119,15 +108,6 @@ pub async fn publish_manifest(
         }),
         Publication::Other(None) => Err(PublishError::TakenUnreadable { url }),
     }
-}
-
-/// Records next to a snapshot's manifest that all sinks have committed it.
-pub async fn confirm_commit(
-    s3: &S3Config,
-    job_id: &str,
-    snapshot: &v1::CheckpointInfo,
-) -> Result<(), SnapshotError> {
-    commit::confirm(&Store::open(&snapshot.path, s3)?, job_id, snapshot).await
 }
 
 /// What an attempt starts from.
@@ -200,7 +180,7 @@ pub async fn choose_restore(
     };
     let refused =
         |reason: &dyn std::fmt::Display| format!("cannot start from {submitted}: {reason}");
-    let mut from = open_named(s3, submitted, verify)
+    let mut from = open_savepoint(s3, submitted, verify)
         .await
         .map_err(|error| (refused(&error), !error.is_damage()))?;
     let graph = job.graph.clone().unwrap_or_default();
@@ -243,12 +223,8 @@ async fn open(
     })
 }
 
-/// Opens what a user named. Its files are verified.
-pub async fn open_savepoint(s3: &S3Config, path: &str) -> Result<v1::RestoreFrom, SnapshotError> {
-    open_named(s3, path, Verify::Checksums).await
-}
-
-async fn open_named(
+/// Opens what a user named, and verifies its files.
+pub async fn open_savepoint(
     s3: &S3Config,
     path: &str,
     verify: Verify,

@@ -23,7 +23,7 @@ use health::Health;
 use holdings::Holdings;
 pub use memory::MemoryShortage;
 use pools::Pools;
-pub use pools::{Booking, Claim, Tenant};
+pub use pools::{Booking, Claim, Tenant, optional};
 pub use slots::{Applicant, Resources, Wanted};
 
 /// In doubt about so many silent task managers at least, and about a part of so many of all.
@@ -367,17 +367,10 @@ impl Members {
         self.version
     }
 
-    /// What the task managers said about the subtasks of an attempt: (task manager, status).
-    pub fn subtasks(&self, job_id: &str, attempt: u64) -> Vec<(String, v1::SubtaskStatus)> {
-        let mut found = Vec::new();
-        for (id, member) in &self.members {
-            for running in &member.running {
-                if running.job_id == job_id && running.attempt == attempt {
-                    found.extend(running.subtasks.iter().map(|s| (id.clone(), *s)));
-                }
-            }
-        }
-        found
+    /// What the task managers have said about an attempt.
+    pub fn running(&self, job_id: &str, attempt: u64) -> impl Iterator<Item = &v1::RunningAttempt> {
+        let all = self.members.values().flat_map(|member| &member.running);
+        all.filter(move |running| running.attempt == attempt && running.job_id == job_id)
     }
 }
 

@@ -3,7 +3,7 @@
 mod lease_clock;
 mod leases;
 pub mod members;
-pub mod membership;
+mod membership;
 pub mod provisioning;
 pub mod reachability;
 pub mod scheduler;

@@ -2,6 +2,8 @@
 
 use weir_proto::v1;
 
+use crate::environment::signed_ms;
+
 /// Follows how many slots there are for one attempt.
 #[derive(Debug)]
 pub struct ScaleUp {
@@ -42,16 +44,11 @@ impl ScaleUp {
         // More can only come as long as it is not everything that is wanted.
         let wait_ms = match target == most {
             true => 0,
-            false => milliseconds(scheduler.executing_stabilization_ms),
+            false => signed_ms(scheduler.executing_stabilization_ms),
         };
-        let cooled_ms = self.since_ms + milliseconds(scheduler.cooldown_ms);
+        let cooled_ms = self.since_ms + signed_ms(scheduler.cooldown_ms);
         now_ms >= cooled_ms.max(changed_ms + wait_ms)
     }
-}
-
-/// As the clock counts them.
-pub fn milliseconds(value: u64) -> i64 {
-    i64::try_from(value).unwrap_or(i64::MAX).min(i64::MAX / 4)
 }
 
 #[cfg(test)]

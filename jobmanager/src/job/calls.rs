@@ -11,12 +11,11 @@ use weir_proto::v1::{self, HandoverStep};
 use weir_snapshot::recovery::Verify;
 
 use super::action::{Action, Choice, Input};
-use super::commit::Commit;
 use super::deployment::predecessors;
 use super::io::Attempt;
 use super::placement::Placement;
-use super::prepare::prepare;
-use super::{Context, io, slots_of, snapshots};
+
+use super::{Context, slots_of, snapshots};
 use crate::checkpoint::takeover::announcements;
 use crate::checkpoint::{storage, unrecorded};
 use crate::cluster::members::{Members, Wanted};
@@ -41,15 +40,19 @@ pub(super) type Outgoing = Result<Option<Input>, Interruption>;
 type Call = BoxFuture<'static, Outgoing>;
 
 /// `None` for what takes no time. `base`: the job's checkpoint folder.
-pub(super) fn of(jobs: Arc<Jobs>, context: &Context, base: String, action: Action) -> Option<Call> {
+pub(super) fn of(jobs: Arc<Jobs>, context: &Context, base: &str, action: Action) -> Option<Call> {
     let (job_id, number) = (context.job_id.clone(), context.attempt);
-    let attempt = Attempt {
+    let mut attempt = Attempt {
+        jobs: Arc::clone(&jobs),
         fence: jobs.fence(&job_id, number),
         slots: Arc::clone(&context.slots),
-        profile: context.graph.profile.clone(),
+        graph: Arc::clone(&context.graph),
+        descriptions: Arc::clone(&context.descriptions),
+        is_transactional: context.is_transactional,
+        base: base.to_owned(),
     };
     Some(match action {
-        Action::ChooseRestore(verify) => choose_restore(jobs, job_id, base, verify).boxed(),
+        Action::ChooseRestore(verify) => choose_restore(jobs, job_id, attempt.base, verify).boxed(),
         Action::StartAttempt {
             attempt,
             slots,
@@ -70,35 +73,44 @@ pub(super) fn of(jobs: Arc<Jobs>, context: &Context, base: String, action: Actio
             start_attempt(jobs, start, choice).boxed()
         }
         Action::Record(state, command) => record(jobs, job_id, number, state, *command).boxed(),
-        Action::Deploy(restore) => deploy(jobs, context, attempt, restore.from, base),
-        Action::HandOver(step) => hand_over(jobs, context, attempt, step),
-        Action::TearDown => tear_down(jobs, context, attempt),
+        Action::Deploy(restore) => deploy(context, attempt, restore.from),
+        Action::HandOver(step) => {
+            if let (Some(former), HandoverStep::Switch | HandoverStep::Release) =
+                (&context.former, step)
+            {
+                attempt.slots = Arc::clone(&former.slots);
+            }
+            Box::pin(async move {
+                let result = attempt.hand_over(step).await.map_err(reason);
+                Ok(Some(Input::HandedOver(number, step, result)))
+            })
+        }
+        Action::TearDown => tear_down(context, attempt),
         Action::Prepare(rescale) => {
             let mut graph = v1::JobGraph::clone(&context.graph);
             rescale.apply(&mut graph);
             let places = successors(&jobs.cluster.members(), context, Some(&rescale));
             Box::pin(async move {
-                prepare(&jobs, attempt.fence, graph, places, &base).await;
+                if let Ok(places) = places {
+                    attempt.slots = Arc::new(Placement::new(places));
+                    attempt.fetch_state(graph).await;
+                }
                 Ok(Some(Input::Prepared(number)))
             })
         }
-        Action::Finish => finish(jobs, context, attempt),
-        Action::Checkpoint(request) => {
-            let (graph, commits) = (Arc::clone(&context.graph), context.is_transactional);
-            let descriptions = Arc::clone(&context.descriptions);
+        Action::Finish => {
+            let flushes = context.capabilities().commits_at_end_of_input
+                || !context.has_checkpoint_directory();
+            let keeps_copies = context.has_successor;
             Box::pin(async move {
-                let event = snapshots::carry_out(
-                    jobs,
-                    attempt,
-                    graph,
-                    descriptions,
-                    base,
-                    commits,
-                    request,
-                );
-                Ok(event.await?.map(|event| Input::Checkpoint(number, event)))
+                let subtasks = attempt.finish(flushes, keeps_copies).await.map_err(reason);
+                Ok(Some(Input::Finished(number, subtasks)))
             })
         }
+        Action::Checkpoint(request) => Box::pin(async move {
+            let event = snapshots::carry_out(&attempt, request).await?;
+            Ok(event.map(|event| Input::Checkpoint(number, event)))
+        }),
         Action::AllocateSlots(_)
         | Action::AllocateSuccessors(_)
         | Action::ReleaseSlots
@@ -197,7 +209,13 @@ async fn start_attempt(
     let result = jobs.term.propose(Command::StartAttempt(start)).await;
     let result = answered(result)?.map(drop);
     if result.is_ok() {
-        remember_start(&jobs, &job_id, &choice.restore);
+        let (job, now_ms) = (jobs.term.view().job(&job_id), jobs.env.clock.now_ms());
+        jobs.history.update(&job_id, |history| {
+            history.enter(v1::JobState::Scheduling, now_ms);
+            history
+                .checkpoints
+                .restore(&choice.restore, &job.unwrap_or_default(), now_ms);
+        });
         // From the start, so that a rate over the first failure can be computed.
         for name in [metric_names::JOB_RESTARTS, metric_names::CHECKPOINTS_FAILED] {
             metrics::counter!(name, "job" => job_id.clone()).increment(0);
@@ -219,17 +237,6 @@ async fn start_attempt(
     Ok(Some(Input::AttemptStarted(result.map_err(reason))))
 }
 
-fn remember_start(jobs: &Jobs, job_id: &str, restore: &storage::Restore) {
-    let Some(job) = jobs.term.view().job(job_id) else {
-        return;
-    };
-    let now_ms = jobs.env.clock.now_ms();
-    jobs.history().update(job_id, |history| {
-        history.enter(v1::JobState::Scheduling, now_ms);
-        history.checkpoints.restore(restore, &job, now_ms);
-    });
-}
-
 async fn record(
     jobs: Arc<Jobs>,
     job_id: String,
@@ -245,7 +252,7 @@ async fn record(
     let result = answered(jobs.term.propose(command).await)?.map(drop);
     if result.is_ok() {
         let (now_ms, is_fatal) = (jobs.env.clock.now_ms(), state == v1::JobState::Failed);
-        jobs.history().update(&job_id, |history| {
+        jobs.history.update(&job_id, |history| {
             history.enter(state, now_ms);
             if counts || is_fatal {
                 history.failures.add(&error, attempt, is_fatal, now_ms);
@@ -264,16 +271,11 @@ async fn record(
     Ok(Some(Input::Recorded(state, result.map_err(reason))))
 }
 
-fn deploy(
-    jobs: Arc<Jobs>,
-    context: &Context,
-    attempt: Attempt,
-    restore: Option<v1::RestoreFrom>,
-    checkpoint_base: String,
-) -> Call {
+fn deploy(context: &Context, attempt: Attempt, restore: Option<v1::RestoreFrom>) -> Call {
+    let jobs = &attempt.jobs;
     // What runs on writes files in the name of an older attempt.
     if context.kept.is_empty() {
-        jobs.sweep(&context.job_id, &checkpoint_base);
+        jobs.sweep(&context.job_id, &attempt.base);
     }
     let common = v1::DeployRequest {
         fence: Some(attempt.fence.clone()),
@@ -282,7 +284,7 @@ fn deploy(
             ..v1::JobGraph::clone(&context.graph)
         }),
         restore,
-        checkpoint_base,
+        checkpoint_base: attempt.base.clone(),
         kept_vertices: context.kept.vertices(),
         predecessors: context
             .former
@@ -291,79 +293,25 @@ fn deploy(
         ..Default::default()
     };
     Box::pin(async move {
-        let deployed = io::deploy(&jobs.cluster.task_managers, &attempt, common).await;
-        let result = deployed.map_err(|error| {
-            jobs.cluster.not_reached(&error.unreached);
-            if error.passing {
-                jobs.cluster
-                    .suspect(&attempt.fence.job_id, &error.failed, 1);
-            }
-            (error.reason, error.passing)
-        });
+        let result = attempt.deploy(common).await;
         Ok(Some(Input::Deployed(attempt.fence.attempt, result)))
     })
 }
 
-fn hand_over(jobs: Arc<Jobs>, context: &Context, mut on: Attempt, step: HandoverStep) -> Call {
-    if let (Some(former), HandoverStep::Switch | HandoverStep::Release) = (&context.former, step) {
-        on.slots = Arc::clone(&former.slots);
-    }
-    Box::pin(async move {
-        let (job, attempt) = (&on.fence.job_id, on.fence.attempt);
-        tracing::info!(%job, "handover to attempt {attempt}: {step:?}");
-        let result = io::hand_over(&jobs.cluster.task_managers, &on, step)
-            .await
-            .map_err(reason);
-        Ok(Some(Input::HandedOver(attempt, step, result)))
-    })
-}
-
-fn finish(jobs: Arc<Jobs>, context: &Context, attempt: Attempt) -> Call {
-    let (is_hosted, keeps_copies) = (context.graph.has_hosted_vertices(), context.has_successor);
-    let flushes =
-        context.capabilities().commits_at_end_of_input || !context.has_checkpoint_directory();
-    Box::pin(async move {
-        let number = attempt.fence.attempt;
-        if flushes
-            && let Err(error) =
-                guard::before_commit(&jobs.storage, &attempt.fence.job_id, Check::Always).await
-        {
-            return Ok(Some(Input::Finished(number, Err(error.to_string()))));
-        }
-        let finished =
-            io::finish(&jobs.cluster.task_managers, &attempt, flushes, keeps_copies).await;
-        let subtasks = finished.map(|answer| {
-            if is_hosted {
-                (jobs.program_results()).insert(&attempt.fence.job_id, answer.accumulators);
-            }
-            answer.subtasks
-        });
-        Ok(Some(Input::Finished(number, subtasks.map_err(reason))))
-    })
-}
-
-fn tear_down(jobs: Arc<Jobs>, context: &Context, mut attempt: Attempt) -> Call {
+fn tear_down(context: &Context, mut attempt: Attempt) -> Call {
     if let Some(former) = &context.former {
         let both = context.slots.iter().chain(former.slots.iter());
         attempt.slots = Arc::new(Placement::new(both.cloned().collect()));
     }
-    let (kept, is_hosted) = (context.kept.vertices(), context.graph.has_hosted_vertices());
-    let last = last_snapshot_of_ended(&jobs, &context.job_id);
-    let retention = context.graph.checkpoint.as_ref().map(|it| it.retention());
-    let is_retained = retention == Some(v1::CheckpointRetention::OnCancellation);
-    let retained = last.filter(|id| *id > 0 && is_retained && context.is_transactional);
-    let commit = retained.map(|id| (id, Commit::new(attempt.clone(), &context.graph, true)));
+    let kept = context.kept.vertices();
+    let mut last = last_snapshot_of_ended(&attempt.jobs, &context.job_id);
     Box::pin(async move {
-        let may_settle =
-            last.is_some() && super::commit::may_settle(&jobs, &attempt.fence.job_id).await;
-        let last = last.filter(|_| may_settle);
-        if let Some((id, commit)) = commit.filter(|_| may_settle) {
-            commit.before_cancel(&jobs, id).await;
+        if let Some(id) = last
+            && !attempt.settle(id).await
+        {
+            last = None;
         }
-        let lives = |id: &str| jobs.cluster.members().knows(id);
-        let pool = &jobs.cluster.task_managers;
-        let unreached = io::tear_down(pool, &attempt, &kept, last, is_hosted, lives).await;
-        jobs.cluster.not_reached(&unreached);
+        attempt.tear_down(&kept, last).await;
         Ok(Some(Input::TornDown(attempt.fence.attempt)))
     })
 }

@@ -17,7 +17,7 @@ use weir_proto::v1::meta_command::Command;
 
 use super::action::{Action, Input};
 use super::calls::{self, Interruption, Outgoing};
-use super::checkpoint_watch::CheckpointWatch;
+
 use super::handle::{JobHandle, Message};
 use super::requests::PendingRequests;
 use super::status::JobStatus;
@@ -44,7 +44,8 @@ pub(super) struct Driver {
     status: watch::Sender<JobStatus>,
     calls: JoinSet<Outgoing>,
     requests: PendingRequests,
-    checkpoints: CheckpointWatch,
+    /// The checkpoint that was triggered last, until the history knows of its end.
+    triggered: Option<u64>,
     warned_at: Option<Instant>,
 }
 
@@ -62,7 +63,7 @@ impl Driver {
             status,
             calls: JoinSet::new(),
             requests: PendingRequests::default(),
-            checkpoints: CheckpointWatch::default(),
+            triggered: None,
             warned_at: None,
         };
         (driver, handle)
@@ -79,7 +80,7 @@ impl Driver {
             };
             let interruption = self.run_from(&record).await;
             self.calls.shutdown().await;
-            self.checkpoints.end(&self.jobs, self.job_id.as_str(), None);
+            self.end_checkpoint(None);
             if interruption == Interruption::End {
                 break;
             }
@@ -143,7 +144,10 @@ impl Driver {
                     // It has waited while the next attempt began, and would be taken for that one's.
                     Some(Message::Report { attempt, .. }) if job.context().hands_over(attempt.0) => continue,
                     Some(Message::Input(input) | Message::Report { input, .. }) => input,
-                    Some(Message::Request(request)) => self.requests.add(request),
+                    Some(Message::Request(input, request)) => {
+                        self.requests.add(request);
+                        input
+                    }
                     None => return Interruption::End,
                 },
                 Some(finished) = self.calls.join_next() => match finished {
@@ -240,8 +244,15 @@ impl Driver {
                 Action::Reload => return ControlFlow::Break(Interruption::Reload),
                 Action::Done => return ControlFlow::Break(Interruption::End),
                 action => {
-                    self.checkpoints.before(&self.jobs, context, &action);
-                    let (jobs, base) = (Arc::clone(&self.jobs), self.checkpoint_base.clone());
+                    // First, so that no acknowledgement precedes its trigger.
+                    if let Action::Checkpoint(request) = &action {
+                        let now_ms = self.jobs.env.clock.now_ms();
+                        self.jobs.history.update(&context.job_id, |history| {
+                            let id = history.checkpoints.trigger(request, &context.graph, now_ms);
+                            self.triggered = id.or(self.triggered);
+                        });
+                    }
+                    let (jobs, base) = (Arc::clone(&self.jobs), &self.checkpoint_base);
                     if let Some(call) = calls::of(jobs, context, base, action) {
                         self.calls.spawn(call);
                     }
@@ -258,10 +269,20 @@ impl Driver {
         if let Some(failure) = failure {
             tracing::warn!(job = %self.job_id, "a checkpoint failed: {failure}");
         }
-        self.checkpoints
-            .after(&self.jobs, self.job_id.as_str(), &status, failure);
+        if status.checkpoint.map(|progress| progress.id) != self.triggered {
+            self.end_checkpoint(failure);
+        }
         self.status
             .send_if_modified(|known| known.update(status, is_tick));
+    }
+
+    fn end_checkpoint(&mut self, failure: Option<&str>) {
+        if let Some(id) = self.triggered.take() {
+            let (job_id, now_ms) = (self.job_id.as_str(), self.jobs.env.clock.now_ms());
+            self.jobs
+                .history
+                .update(job_id, |it| it.checkpoints.end(id, failure, now_ms));
+        }
     }
 }
 

@@ -197,10 +197,8 @@ impl Execution {
         if let Some(former) = replaced.filter(|former| *former != task_manager_id) {
             let reason =
                 format!("task manager {former} at {address} was replaced by a new process");
-            return Err(Failure::new(
-                reason,
-                Hit::TaskManagers(vec![former.to_owned()]),
-            ));
+            let hit = Hit::TaskManagers(vec![former.to_owned()]);
+            return Err(Failure::new(reason, hit));
         }
         for status in subtasks {
             let Some(subtask) = status.subtask else {
@@ -229,13 +227,11 @@ impl Execution {
         if *silent < patience {
             return Ok(());
         }
-        Err(Failure {
-            reason: format!(
-                "task manager {task_manager_id} at {address} no longer runs any subtask of the job"
-            ),
-            fatal: false,
-            hit: Hit::TaskManagers(vec![task_manager_id.to_owned()]),
-        })
+        let reason = format!(
+            "task manager {task_manager_id} at {address} no longer runs any subtask of the job"
+        );
+        let hit = Hit::TaskManagers(vec![task_manager_id.to_owned()]);
+        Err(Failure::new(reason, hit))
     }
 
     /// Every subtask has reported that it runs, or is further.
@@ -253,25 +249,23 @@ impl Execution {
         if graph.replay.is_none() {
             return self.all_ended() || (graph.ends_at_limit() && self.sinks_have_ended(graph));
         }
-        let fed: BTreeSet<u32> = graph.edges.iter().map(|edge| edge.target_vertex).collect();
-        let mut states = self.states.iter();
-        states.all(|(subtask, state)| {
-            *state >= SubtaskState::EndOfData || fed.contains(&subtask.vertex.0)
-        })
+        self.have_ended_except(graph.edges.iter().map(|edge| edge.target_vertex))
     }
 
     /// Except the dead-letter sink, which ends only with the sources.
     fn sinks_have_ended(&self, graph: &v1::JobGraph) -> bool {
-        let others = graph.edges.iter().map(|edge| {
+        self.have_ended_except(graph.edges.iter().map(|edge| {
             if edge.dead_letters {
                 edge.target_vertex
             } else {
                 edge.source_vertex
             }
-        });
-        let others: BTreeSet<u32> = others.collect();
-        let mut states = self.states.iter();
-        states.all(|(subtask, state)| {
+        }))
+    }
+
+    fn have_ended_except(&self, vertices: impl Iterator<Item = u32>) -> bool {
+        let others = BTreeSet::from_iter(vertices);
+        self.states.iter().all(|(subtask, state)| {
             *state >= SubtaskState::EndOfData || others.contains(&subtask.vertex.0)
         })
     }

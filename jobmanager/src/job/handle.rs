@@ -10,9 +10,9 @@ use weir_job::rescale::Rescale;
 use weir_proto::v1;
 
 use super::action::{Input, Stop};
-use super::requests::{JobError, Reply, Request};
+use super::requests::{JobError, Request, Subject};
 use super::status::JobStatus;
-use crate::checkpoint::coordinator::Event;
+use crate::checkpoint::coordinator::{Event, Ticket};
 
 /// How long a sender waits for room in the mailbox: less than a task manager waits for its answer.
 const SEND_TIMEOUT: Duration = Duration::from_millis(if cfg!(test) { 50 } else { 10_000 });
@@ -26,7 +26,8 @@ pub(super) enum Message {
         attempt: AttemptId,
         input: Input,
     },
-    Request(Request),
+    /// An input whose sender waits for the outcome.
+    Request(Input, Request),
 }
 
 #[derive(Clone)]
@@ -61,25 +62,26 @@ impl JobHandle {
     /// Takes a savepoint into a new directory, and returns its path.
     pub async fn savepoint(&self, directory: String) -> Result<String, JobError> {
         self.attached().await;
-        self.ask(|reply| Request::Savepoint { directory, reply })
-            .await
+        let ticket = Ticket(rand::random());
+        let input = Input::Savepoint(ticket, directory);
+        self.ask(Subject::Savepoint(ticket), input).await
     }
 
     /// Returns the path of the snapshot at which the job has stopped.
     pub async fn stop(&self, stop: Stop) -> Result<String, JobError> {
         self.attached().await;
-        self.ask(|reply| Request::Stop { stop, reply }).await
+        self.ask(Subject::Stop, Input::Stop(stop)).await
     }
 
-    /// Returns when all subtasks run, with the reason if that took a restart.
-    pub async fn rescale(&self, rescale: Rescale) -> Result<Option<String>, JobError> {
+    /// Returns when all subtasks run, with the reason if that took a restart, and otherwise an empty text.
+    pub async fn rescale(&self, rescale: Rescale) -> Result<String, JobError> {
         self.attached().await;
-        self.ask(|reply| Request::Rescale { rescale, reply }).await
+        self.ask(Subject::Rescale, Input::Rescale(rescale)).await
     }
 
     /// Returns when the job has ended.
     pub async fn cancel(&self) -> Result<(), JobError> {
-        self.ask(|reply| Request::Cancel { reply }).await
+        self.ask(Subject::Cancel, Input::Cancel).await.map(drop)
     }
 
     /// Starts the next periodic checkpoint early.
@@ -122,9 +124,8 @@ impl JobHandle {
         if !unreported.is_empty()
             && let Ok(room) = self.mailbox.try_reserve()
         {
-            room.send(Message::Input(Input::Lost(std::mem::take(
-                &mut *unreported,
-            ))));
+            let gone = std::mem::take(&mut *unreported);
+            room.send(Message::Input(Input::Lost(gone)));
         }
     }
 
@@ -141,9 +142,10 @@ impl JobHandle {
         status.accepts == Some(attempt.0) || status.keeps(task_manager_id, attempt.0)
     }
 
-    async fn ask<T>(&self, request: impl FnOnce(Reply<T>) -> Request) -> Result<T, JobError> {
+    async fn ask(&self, subject: Subject, input: Input) -> Result<String, JobError> {
         let (reply, answer) = oneshot::channel();
-        self.send(Message::Request(request(reply))).await?;
+        let request = Request { subject, reply };
+        self.send(Message::Request(input, request)).await?;
         answer.await.unwrap_or(Err(JobError::Gone))
     }
 

@@ -17,7 +17,7 @@ use super::execution::Execution;
 use super::kept::{Hit, Kept};
 use super::placement::Placement;
 use super::states::State;
-use super::{adaptive, status};
+use super::status;
 
 use crate::cluster::members::{Applicant, Resources, Wanted};
 use crate::environment::signed_ms;
@@ -49,11 +49,7 @@ impl Limits {
 
 /// Slots that a graph needs: slot k runs subtask k of every vertex.
 pub(super) fn slots_of(graph: &v1::JobGraph) -> usize {
-    let widths = graph
-        .vertices
-        .iter()
-        .map(|vertex| vertex.parallelism as usize);
-    widths.max().unwrap_or(0)
+    graph.widest_parallelism().unwrap_or(0) as usize
 }
 
 /// An attempt that runs on until it has handed over to the next one.
@@ -285,7 +281,7 @@ impl Job {
                 false => Verify::Checksums,
             },
             first_checkpoint_delay_ms: match record.checkpoints.is_empty() {
-                true => adaptive::milliseconds(record.first_checkpoint_delay_ms),
+                true => signed_ms(record.first_checkpoint_delay_ms),
                 false => 0,
             },
             has_successor: record.pinned,

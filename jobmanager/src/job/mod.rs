@@ -4,7 +4,7 @@ pub mod action;
 mod adaptive;
 pub mod artifacts;
 mod calls;
-mod checkpoint_watch;
+
 mod cleanup;
 mod commit;
 mod departures;
@@ -20,7 +20,7 @@ mod machine;
 mod pacing;
 pub mod placement;
 pub mod planning;
-mod prepare;
+
 mod probation;
 pub mod profile;
 pub mod programs;
@@ -38,7 +38,7 @@ use std::collections::HashMap;
 use std::sync::atomic::AtomicI64;
 use std::sync::{Arc, Weak};
 
-use parking_lot::{Mutex, MutexGuard, RwLock};
+use parking_lot::{Mutex, RwLock};
 use tokio::sync::Notify;
 use weir_common::ids::JobId;
 use weir_common::settings::RUNTIME_MODE;
@@ -70,9 +70,9 @@ pub struct Jobs {
     handles: RwLock<HashMap<JobId, JobHandle>>,
     /// By the name of the application.
     subscribers: Mutex<HashMap<String, Weak<Notify>>>,
-    history: History,
-    program_results: Results,
-    planning_logs: Mutex<PlanningLogs>,
+    pub history: History,
+    pub program_results: Results,
+    pub planning_logs: Mutex<PlanningLogs>,
     cleanup: Cleanup,
     pacing: Mutex<Pacing>,
     /// Until this monotonic time, the cluster counts as shutting down.
@@ -180,18 +180,6 @@ impl Jobs {
         let mut subscribers = self.subscribers.lock();
         subscribers.retain(|_, known| known.strong_count() > 0);
         subscribers.insert(application.to_owned(), Arc::downgrade(subscriber));
-    }
-
-    pub fn history(&self) -> &History {
-        &self.history
-    }
-
-    pub fn program_results(&self) -> &Results {
-        &self.program_results
-    }
-
-    pub fn planning_logs(&self) -> MutexGuard<'_, PlanningLogs> {
-        self.planning_logs.lock()
     }
 
     fn notify(&self, application: &str) {

@@ -12,9 +12,9 @@ use std::collections::BTreeSet;
 use weir_common::ids::SubtaskId;
 use weir_proto::v1::SubtaskState;
 
-use super::adaptive::milliseconds;
 use super::execution::subtasks_of;
 use super::{Context, Input};
+use crate::environment::signed_ms;
 
 /// For the first rows to reach the last operator, and for a failure to be reported.
 const MARGIN_MS: i64 = 250;
@@ -35,7 +35,7 @@ impl Probation {
         let delay_ms = std::mem::take(&mut context.first_checkpoint_delay_ms);
         let interval_ms = context.graph.checkpoint.as_ref()?.interval_ms;
         (delay_ms > 0).then(|| Self {
-            earliest_ms: context.now_ms + milliseconds(interval_ms),
+            earliest_ms: context.now_ms + signed_ms(interval_ms),
             latest_ms: context.now_ms + delay_ms,
             has_rows: false,
             awaited: subtasks_of(&context.graph),

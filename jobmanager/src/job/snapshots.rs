@@ -1,16 +1,13 @@
 //! What the coordinator asks for: entries of the log, calls to task managers, manifests.
 
-use std::sync::Arc;
-
 use weir_common::metric_names;
 use weir_job::Capabilities;
 use weir_proto::v1;
 use weir_proto::v1::meta_command::Command;
 
 use super::calls::{Interruption, answered, reason};
-use super::commit::Commit;
 use super::io::Attempt;
-use super::{Descriptions, io};
+
 use crate::checkpoint::coordinator::{Event, Request};
 use crate::checkpoint::storage;
 use crate::job::Jobs;
@@ -19,18 +16,13 @@ use crate::storage::backup::guard;
 
 /// Does one thing and gives what came of it.
 pub(super) async fn carry_out(
-    jobs: Arc<Jobs>,
-    attempt: Attempt,
-    graph: Arc<v1::JobGraph>,
-    descriptions: Descriptions,
-    base: String,
-    is_transactional: bool,
+    attempt: &Attempt,
     request: Request,
 ) -> Result<Option<Event>, Interruption> {
-    let fence = &attempt.fence;
+    let (jobs, fence, graph) = (&attempt.jobs, &attempt.fence, &*attempt.graph);
     match request {
         Request::Allocate => {
-            if let Err(error) = guard::before_checkpoint(&jobs.storage, &fence.job_id, &graph).await
+            if let Err(error) = guard::before_checkpoint(&jobs.storage, &fence.job_id, graph).await
             {
                 return Ok(Some(Event::Allocated(Err(error.to_string()))));
             }
@@ -68,13 +60,12 @@ pub(super) async fn carry_out(
                 stop_sources,
                 drain,
                 unaligned_after_ms,
-                begins_journals: begins_journals && Capabilities::of(&graph).live_rescale,
+                begins_journals: begins_journals && Capabilities::of(graph).live_rescale,
             };
-            let triggered = io::trigger(&jobs.cluster.task_managers, &attempt, trigger).await;
-            let Err(error) = triggered else {
+            let Err(error) = attempt.trigger(&trigger).await else {
                 return Ok(None);
             };
-            jobs.cluster.suspect(&fence.job_id, &error.unreached, 1);
+            attempt.suspect(&error.unreached);
             Ok(Some(Event::Declined {
                 id,
                 subtask: None,
@@ -89,15 +80,15 @@ pub(super) async fn carry_out(
             operators,
         } => {
             // Without descriptions a snapshot can be restored, but not read.
-            let (descriptions, stored_graph) = descriptions.get_or_init(|| {
+            let (descriptions, stored_graph) = attempt.descriptions.get_or_init(|| {
                 let connectors = jobs.env.connectors;
-                let described = weir_edits::describe(&graph, connectors).unwrap_or_else(|error| {
+                let described = weir_edits::describe(graph, connectors).unwrap_or_else(|error| {
                     tracing::warn!(job = %fence.job_id, checkpoint = id, "failed to describe the state schema: {error}");
                     Vec::new()
                 });
-                (described, weir_edits::stored_graph(&graph, connectors))
+                (described, weir_edits::stored_graph(graph, connectors))
             });
-            let commit_status = match is_transactional {
+            let commit_status = match attempt.is_transactional {
                 true => v1::CommitStatus::Unconfirmed,
                 false => v1::CommitStatus::Unspecified,
             };
@@ -109,9 +100,9 @@ pub(super) async fn carry_out(
                 kind: kind.into(),
                 drained,
                 operators,
-                ..manifest_of(&jobs, fence, &graph)
+                ..manifest_of(jobs, fence, graph)
             };
-            let place = storage::place_of(&base, &savepoint_base, id);
+            let place = storage::place_of(&attempt.base, &savepoint_base, id);
             let result = storage::publish_manifest(&jobs.env.s3, &place, &manifest)
                 .await
                 .map_err(reason);
@@ -120,7 +111,7 @@ pub(super) async fn carry_out(
         Request::Record(mut info) => {
             let id = info.checkpoint_id;
             info.completed_ms = jobs.env.clock.now_ms();
-            let result = jobs.complete_checkpoint(fence, &info, &base).await;
+            let result = jobs.complete_checkpoint(fence, &info, &attempt.base).await;
             if result.is_ok() {
                 report(&fence.job_id, fence.attempt, &info);
                 jobs.history
@@ -142,18 +133,17 @@ pub(super) async fn carry_out(
             id,
             completed: true,
         } => {
-            let commit = Commit::new(attempt.clone(), &graph, is_transactional);
-            let result = commit.run(&jobs, id).await.map_err(reason);
+            let result = attempt.commit(id).await.map_err(reason);
             Ok(Some(Event::Committed { id, result }))
         }
         Request::Notify { id, .. } => {
-            if was_triggered(&jobs, &fence.job_id, id) {
+            if was_triggered(jobs, &fence.job_id, id) {
                 let job = fence.job_id.clone();
                 metrics::counter!(metric_names::CHECKPOINTS_FAILED, "job" => job).increment(1);
                 tracing::info!(job = %fence.job_id, attempt = fence.attempt, checkpoint = id, "checkpoint aborted");
             }
             // A subtask that misses this aborts the checkpoint at the next barrier.
-            let _ = io::notify(&jobs.cluster.task_managers, &attempt, id, false).await;
+            let _ = attempt.notify(id, false).await;
             Ok(None)
         }
         Request::Answer(..)
@@ -167,7 +157,9 @@ pub(super) async fn carry_out(
 fn was_triggered(jobs: &Jobs, job_id: &str, id: u64) -> bool {
     let job = jobs.term.view().job(job_id);
     job.is_some_and(|job| {
-        id <= (jobs.history).read(&job, |history| history.checkpoints.newest_id())
+        id <= jobs
+            .history
+            .read(&job, |history| history.checkpoints.newest_id())
     })
 }
 

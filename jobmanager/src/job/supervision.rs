@@ -16,17 +16,6 @@ use crate::raft::meta::view::{has_ended, state_name};
 /// For metrics, and for reports that found a mailbox full.
 const TICK: Duration = Duration::from_millis(500);
 const STORAGE_INTERVAL: Duration = Duration::from_secs(3);
-const STATES: [&str; 9] = [
-    "CREATED",
-    "SCHEDULING",
-    "RUNNING",
-    "RESTARTING",
-    "STOPPING",
-    "CANCELLING",
-    "FINISHED",
-    "CANCELED",
-    "FAILED",
-];
 
 pub(super) fn start(jobs: &Arc<Jobs>) {
     cancel_orphaned_queries(jobs);
@@ -58,14 +47,10 @@ async fn follow_cluster(jobs: Arc<Jobs>) {
 
 fn export_metrics(jobs: &Jobs) {
     metrics::gauge!(metric_names::CHECKPOINT_MIN_INTERVAL).set(jobs.pacing.lock().min_interval());
-    let counts = jobs
-        .term
-        .view()
-        .jobs()
-        .counts_by(|job| state_name(job.state()));
-    for state in STATES {
-        let count = counts.get(state).copied().unwrap_or_default();
-        metrics::gauge!(metric_names::JOBS, "state" => state).set(count as f64);
+    let counts = jobs.term.view().jobs().counts_by(|job| job.state());
+    for state in (1..).map_while(|number: i32| v1::JobState::try_from(number).ok()) {
+        let count = counts.get(&state).copied().unwrap_or_default();
+        metrics::gauge!(metric_names::JOBS, "state" => state_name(state)).set(count as f64);
     }
 }
 

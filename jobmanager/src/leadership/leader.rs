@@ -6,7 +6,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use weir_common::metric_names;
 
-use super::{Layers, Leadership};
+use super::Layers;
 use crate::cluster::Connections;
 use crate::environment::Environment;
 use crate::raft::{RaftHandle, RaftStatus};
@@ -94,21 +94,21 @@ impl Leader {
         stop: CancellationToken,
     ) {
         let mut status = self.raft.status();
-        let mut leadership: Option<Leadership> = None;
+        let mut leadership: Option<Arc<Layers>> = None;
         loop {
             let seen = *status.borrow_and_update();
             let term = seen.leading.then_some(seen.term);
-            self.end(leadership.take_if(|current| Some(current.layers.term.number) != term))
+            self.end(leadership.take_if(|current| Some(current.term.number) != term))
                 .await;
             if let Some(term) = term.filter(|_| leadership.is_none()) {
                 tracing::info!(term, "this job manager leads");
-                let begun = Leadership::begin(
+                let begun = Layers::begin(
                     Arc::clone(&env),
                     self.raft.clone(),
                     connections.clone(),
                     term,
                 );
-                self.current.send_replace(Some(Arc::clone(&begun.layers)));
+                self.current.send_replace(Some(Arc::clone(&begun)));
                 leadership = Some(begun);
             }
             metrics::gauge!(metric_names::RAFT_LEADER).set(f64::from(u8::from(seen.leading)));
@@ -123,10 +123,10 @@ impl Leader {
         self.end(leadership).await;
     }
 
-    async fn end(&self, leadership: Option<Leadership>) {
+    async fn end(&self, leadership: Option<Arc<Layers>>) {
         if let Some(leadership) = leadership {
             self.current.send_replace(None);
-            let term = leadership.layers.term.number;
+            let term = leadership.term.number;
             tracing::warn!(term, "this job manager lost leadership");
             leadership.end().await;
         }

@@ -10,9 +10,7 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use log::ApplicationLog;
-pub use log::Cursor;
-use parking_lot::Mutex;
+pub use log::{ApplicationLog, Cursor};
 use series::ApplicationSeries;
 use weir_application::health::{self, HealthTracker, Observation};
 use weir_application::reconcile::RecordExt;
@@ -29,15 +27,7 @@ use crate::raft::meta::view::has_ended;
 /// `LogLine.origin` of the leader's own lines.
 const ORIGIN: &str = "jobmanager";
 
-/// The health and the recent log lines of all applications.
-#[derive(Default)]
-pub struct ApplicationMonitor {
-    health: Mutex<HashMap<String, JobHealth>>,
-    /// By the application's directory, which tells it from a deleted one with the same name.
-    logs: Mutex<HashMap<String, ApplicationLog>>,
-}
-
-struct JobHealth {
+pub(super) struct JobHealth {
     job_id: String,
     tracker: HealthTracker,
     condition: Condition,
@@ -73,7 +63,7 @@ pub async fn run(monitor: Arc<Monitor>) {
 /// The application's record with its current health and lag.
 pub fn summarize(monitor: &Monitor, record: &v1::ApplicationRecord) -> v1::ApplicationSummary {
     let state = record.state();
-    let report = monitor.applications.autoscaling().report(&record.name);
+    let report = monitor.applications.autoscaling.report(&record.name);
     let report = report.filter(|_| state.job_active).unwrap_or_default();
     let job = monitor.term.view().job(&state.job_id);
     let health = match job.as_deref() {
@@ -104,7 +94,7 @@ fn health_of_job(
     report: &crate::application::autoscaling::Report,
 ) -> v1::ApplicationHealth {
     // The tracker needs its observations in order, so they are taken under the lock.
-    let mut all = monitor.logs_and_health.health.lock();
+    let mut all = monitor.health.lock();
     let latest = monitor.term.view().job(&job.job_id);
     let job = latest.as_deref().unwrap_or(job);
     let details = job_status::details(&monitor.jobs, job);
@@ -168,7 +158,7 @@ fn bare_name(name: &'static str, prefix: &str) -> &'static str {
 /// Adds lines from a heartbeat to the logs of their jobs' applications.
 pub fn append_job_lines(monitor: &Monitor, lines: Vec<v1::LogLine>) {
     for line in lines {
-        let of_job = monitor.jobs.planning_logs().offer(line);
+        let of_job = monitor.jobs.planning_logs.lock().offer(line);
         if let Some(line) = of_job {
             append(monitor, &Subject::Job(line.job_id.clone()), line);
         }
@@ -182,7 +172,7 @@ pub fn read_log(
     cursor: Option<Cursor>,
 ) -> (Vec<v1::LogLine>, Cursor) {
     collect_own_lines(monitor);
-    let mut logs = monitor.logs_and_health.logs.lock();
+    let mut logs = monitor.logs.lock();
     let log = logs.entry(record.state().directory.clone()).or_default();
     log.add_operations(&record.operations);
     log.read(monitor.term.number, cursor)
@@ -193,7 +183,7 @@ fn collect_own_lines(monitor: &Monitor) {
         let record = monitor.term.view().application(name);
         record.is_some_and(|record| record.profiles().any(|own| own == profile))
     };
-    let planned = monitor.jobs.planning_logs().take(exists);
+    let planned = monitor.jobs.planning_logs.lock().take(exists);
     for (application, line) in planned {
         append(monitor, &Subject::Application(application), line);
     }
@@ -213,7 +203,7 @@ fn append(monitor: &Monitor, subject: &Subject, line: v1::LogLine) {
         }
     };
     if let Some(record) = record {
-        let mut logs = monitor.logs_and_health.logs.lock();
+        let mut logs = monitor.logs.lock();
         let log = logs.entry(record.state().directory.clone()).or_default();
         log.add(line);
     }
@@ -223,7 +213,7 @@ fn forget_deleted(monitor: &Monitor) {
     let records: Vec<_> = monitor.term.view().applications().cloned().collect();
     let names: HashSet<_> = records.iter().map(|it| &it.name).collect();
     let directories: HashSet<_> = records.iter().map(|it| &it.state().directory).collect();
-    let monitor = &monitor.logs_and_health;
+
     (monitor.logs.lock()).retain(|directory, _| directories.contains(directory));
     (monitor.health.lock()).retain(|name, _| names.contains(name));
 }

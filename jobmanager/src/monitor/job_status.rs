@@ -101,7 +101,7 @@ pub fn details(jobs: &Jobs, record: &v1::JobRecord) -> v1::GetJobResponse {
         _ => record.subtasks.clone(),
     };
     let (activity, diagnosis) = diagnose(jobs, record, status.as_ref());
-    let (state_times, batch, failed_in_row) = jobs.history().read(record, |it| {
+    let (state_times, batch, failed_in_row) = jobs.history.read(record, |it| {
         (
             it.state_times.clone(),
             it.is_batch,
@@ -168,7 +168,8 @@ fn add_cause(jobs: &Jobs, record: &v1::JobRecord, details: &mut v1::GetJobRespon
 pub fn checkpoints(jobs: &Jobs, record: &v1::JobRecord) -> Vec<v1::CheckpointInfo> {
     let mut offered = retention::offered(record);
     if let Some(newest) = offered.last_mut().filter(|_| !has_ended(record.state())) {
-        (jobs.history()).read(record, |history| history.checkpoints.renew(newest));
+        jobs.history
+            .read(record, |history| history.checkpoints.renew(newest));
     }
     offered
 }
@@ -196,17 +197,12 @@ pub fn diagnose(
     };
     let mut activity: Vec<_> = {
         let members = jobs.cluster.members();
-        let running = members.iter().flat_map(|(_, member)| &member.running);
-        let own = running.filter(|it| it.attempt == status.attempt && it.job_id == record.job_id);
+        let own = members.running(&record.job_id, status.attempt);
         own.flat_map(|it| it.activity.iter().cloned()).collect()
     };
     activity.sort_by_key(|it| it.subtask.map(SubtaskId::from));
-    let diagnosis = Diagnosis::new(
-        graph,
-        &activity,
-        status.checkpoint,
-        jobs.term.monotonic_ms(),
-    );
+    let now_ms = jobs.term.monotonic_ms();
+    let diagnosis = Diagnosis::new(graph, &activity, status.checkpoint, now_ms);
     (activity, diagnosis)
 }
 
@@ -216,18 +212,15 @@ fn subtasks(
     job_id: &str,
     status: &JobStatus,
 ) -> Vec<v1::SubtaskInfo> {
-    let said: BTreeMap<SubtaskId, v1::SubtaskStatus> = jobs
-        .cluster
-        .members()
-        .subtasks(job_id, status.attempt)
-        .into_iter()
-        .filter_map(|(_, said)| said.subtask.map(|subtask| (subtask.into(), said)))
+    let metrics: BTreeMap<SubtaskId, _> = (jobs.cluster.members().running(job_id, status.attempt))
+        .flat_map(|running| &running.subtasks)
+        .filter_map(|said| Some((said.subtask?.into(), said.metrics)))
         .collect();
     let info = |(&subtask, &state): (&SubtaskId, &v1::SubtaskState)| {
         let own = v1::SubtaskStatus {
             subtask: Some(subtask.into()),
             state: state.into(),
-            metrics: said.get(&subtask).and_then(|said| said.metrics),
+            metrics: metrics.get(&subtask).copied().flatten(),
         };
         subtask_info(graph, &status.slots, subtask, own)
     };

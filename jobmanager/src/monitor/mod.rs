@@ -22,7 +22,7 @@ use crate::environment::Environment;
 use crate::job::Jobs;
 use crate::raft::Term;
 use crate::raft::meta::view::has_ended;
-use applications::ApplicationMonitor;
+use applications::{ApplicationLog, JobHealth};
 use log::JobLog;
 use metrics::Metrics;
 use parking_lot::Mutex;
@@ -36,7 +36,10 @@ pub struct Monitor {
     term: Arc<Term>,
     jobs: Arc<Jobs>,
     applications: Arc<Applications>,
-    logs_and_health: ApplicationMonitor,
+    /// By the name of the application.
+    health: Mutex<HashMap<String, JobHealth>>,
+    /// By the application's directory, which tells it from a deleted one with the same name.
+    logs: Mutex<HashMap<String, ApplicationLog>>,
     /// By the ID of a plain job, or by the directory of an application.
     metrics: Mutex<HashMap<String, Metrics>>,
 }
@@ -48,7 +51,8 @@ impl Monitor {
             term: Arc::clone(&applications.term),
             jobs: Arc::clone(&applications.jobs),
             applications,
-            logs_and_health: ApplicationMonitor::default(),
+            health: Mutex::default(),
+            logs: Mutex::default(),
             metrics: Mutex::default(),
         });
         monitor.term.spawn(run(Arc::clone(&monitor)));

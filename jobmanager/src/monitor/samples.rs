@@ -33,7 +33,7 @@ pub(super) fn record(
         return;
     };
     let mut sample = summarize(graph, activity, now_ms);
-    if let Some(report) = monitor.applications.autoscaling().report(&job.application) {
+    if let Some(report) = monitor.applications.autoscaling.report(&job.application) {
         sample.lag_ms = report.lag_ms;
     }
     let mut all = monitor.metrics.lock();
@@ -42,7 +42,7 @@ pub(super) fn record(
 
 pub(super) fn record_decisions(monitor: &Monitor) {
     let mut all = monitor.metrics.lock();
-    for (application, decision) in monitor.applications.autoscaling().take_decisions() {
+    for (application, decision) in monitor.applications.autoscaling.take_decisions() {
         let metrics = all.entry(application_key(&application)).or_default();
         metrics.add_decision(decision);
     }
@@ -60,7 +60,7 @@ pub(super) fn forget_removed(monitor: &Monitor) {
     };
     monitor.metrics.lock().retain(|key, _| keys.contains(key));
     let exists = |id: &str| keys.contains(id) || monitor.term.view().job(id).is_some();
-    monitor.jobs.history().retain_jobs(exists);
+    monitor.jobs.history.retain_jobs(exists);
 }
 
 fn summarize(

@@ -25,7 +25,7 @@ use super::handle::{Peers, ProposeError, RaftStatus, Reply, takes_part};
 use super::log_store::{Identity, LogStore, LogStoreError};
 use super::membership::{self, Change, Seen};
 use super::network::{Outbox, Target};
-use super::node::{ELECTION_TICKS, Input, StartError, TICK, Who};
+use super::node::{ELECTION_TICKS, Input, NodeError, TICK, Who};
 use super::reads::Reads;
 use super::snapshot;
 use super::transfers::Transfers;
@@ -72,10 +72,10 @@ pub(super) struct Driver {
 }
 
 impl Driver {
-    pub(super) async fn drive(&mut self) -> Result<(), String> {
+    pub(super) async fn drive(&mut self) -> Result<(), NodeError> {
         if self.alone {
             // Nobody else can win: no reason to wait for the election time-out.
-            self.raft.campaign().map_err(|error| error.to_string())?;
+            self.raft.campaign()?;
         }
         self.process_ready()?;
         let mut next_tick = Instant::now() + TICK;
@@ -114,7 +114,7 @@ impl Driver {
         self.transfers.tick(&mut self.raft);
     }
 
-    fn take(&mut self, input: Input) -> Result<(), String> {
+    fn take(&mut self, input: Input) -> Result<(), NodeError> {
         match input {
             Input::Step(messages, sender) => {
                 if let Some(first) = messages.first() {
@@ -138,7 +138,7 @@ impl Driver {
             Input::Yield { successor } => self.yield_leadership(successor),
             Input::Moved => self.link_peers(),
             Input::Claim { incarnation } => {
-                self.claim(incarnation).map_err(|error| error.to_string())?;
+                self.claim(incarnation)?;
             }
             Input::Unreachable { peer } => {
                 self.contact.undelivered(peer, Instant::now());
@@ -152,7 +152,7 @@ impl Driver {
                 };
                 self.raft.report_snapshot(peer, status);
             }
-            Input::Expelled { why } => return Err(why),
+            Input::Expelled { why } => return Err(NodeError::Expelled(why)),
             // Only before this member takes part; or handled by the loop.
             Input::Found | Input::Stop => {}
         }
@@ -336,7 +336,7 @@ impl Driver {
         }
     }
 
-    fn process_ready(&mut self) -> Result<(), String> {
+    fn process_ready(&mut self) -> Result<(), NodeError> {
         self.raise_version();
         while self.raft.has_ready() {
             let mut ready = self.raft.ready();
@@ -344,15 +344,12 @@ impl Driver {
             for read in ready.take_read_states() {
                 self.reads.confirmed(&read.request_ctx, read.index);
             }
-            self.persist(&ready).map_err(|error| error.to_string())?;
+            self.persist(&ready)?;
             self.apply(ready.take_committed_entries())?;
             self.send(ready.take_persisted_messages());
             let mut light = self.raft.advance(ready);
             if let Some(commit) = light.commit_index() {
-                self.raft
-                    .mut_store()
-                    .set_commit(commit)
-                    .map_err(|error| error.to_string())?;
+                self.raft.mut_store().set_commit(commit)?;
             }
             self.send(light.take_messages());
             self.apply(light.take_committed_entries())?;
@@ -363,8 +360,7 @@ impl Driver {
         if self.snapshot_wanted || snapshot::is_due(self.raft.store()) {
             let view = Arc::clone(&self.view);
             let store = self.raft.mut_store();
-            snapshot::compact(store, &view.read(), self.applied, &self.conf_state)
-                .map_err(|error| error.to_string())?;
+            snapshot::compact(store, &view.read(), self.applied, &self.conf_state)?;
             self.snapshot_wanted = false;
         }
         self.check_membership()?;
@@ -387,14 +383,9 @@ impl Driver {
             *self.view.write() = snapshot::decode(&snapshot)?;
             self.raft.mut_store().install(snapshot)?;
             // A snapshot can replace the entries that would have reported a change of the role.
-            let role = self
-                .view
-                .read()
-                .members
-                .get(&self.who.id)
-                .map(|it| it.role());
+            let own = self.view.read().members.get(&self.who.id).cloned();
             tracing::info!(
-                id = self.who.id, index = self.applied, role = role.unwrap_or_default().as_str_name(),
+                id = self.who.id, index = self.applied, role = own.unwrap_or_default().role().as_str_name(),
                 voters = ?self.conf_state.voters, "installed a Raft snapshot from the leader"
             );
             self.link_peers();
@@ -402,7 +393,7 @@ impl Driver {
         self.raft.mut_store().persist(ready.entries(), ready.hs())
     }
 
-    fn apply(&mut self, entries: Vec<Entry>) -> Result<(), String> {
+    fn apply(&mut self, entries: Vec<Entry>) -> Result<(), NodeError> {
         for entry in entries {
             let index = entry.index;
             let applied = match entry.get_entry_type() {
@@ -414,8 +405,7 @@ impl Driver {
                 EntryType::EntryConfChange => self.apply_change(&entry).map(|()| Ok(Outcome::Done)),
                 EntryType::EntryConfChangeV2 => Err(Unreadable::UnknownCommand),
             };
-            let result =
-                applied.map_err(|reason| LogStoreError::Entry { index, reason }.to_string())?;
+            let result = applied.map_err(|reason| LogStoreError::Entry { index, reason })?;
             (self.applied, self.applied_term) = (index, entry.term);
             if let Some(reply) = self.waiter(&entry.context) {
                 let _ = reply.send(result);
@@ -490,11 +480,11 @@ impl Driver {
     }
 
     /// A member that was taken out has nothing more to do.
-    fn check_membership(&self) -> Result<(), String> {
+    fn check_membership(&self) -> Result<(), NodeError> {
         let view = self.view.read();
         match view.members.get(&self.who.id) {
             Some(own) if own.incarnation >= self.incarnation && !takes_part(own) => {
-                Err(StartError::Removed(self.who.id).to_string())
+                Err(NodeError::Removed(self.who.id))
             }
             _ => Ok(()),
         }

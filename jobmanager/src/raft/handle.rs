@@ -165,12 +165,7 @@ impl RaftHandle {
         ))
     }
 
-    /// Lets another member lead, if one can; waits until it does, at most for `limit`.
-    pub async fn yield_leadership(&self, limit: Duration) {
-        self.yield_to(None, limit).await;
-    }
-
-    /// Like [`yield_leadership`](Self::yield_leadership), to a certain member if one is named.
+    /// Lets `successor` lead, or without one any member that can. Waits until it does, at most for `limit`.
     pub async fn yield_to(&self, successor: Option<u64>, limit: Duration) {
         let mut status = self.status.clone();
         if !status.borrow().leading || self.members().len() < 2 {

@@ -232,11 +232,11 @@ impl LogStore {
         let start = entry_key(first);
         let mut entries = VecDeque::new();
         let values = self.disk.read_range(&start, &entry_key(u64::MAX));
-        for value in values.map_err(|error| self.fail(&error.to_string()))? {
+        for value in values.map_err(|error| self.fail(error))? {
             let entry: Entry = self.decode(&value)?;
             let expected = first + entries.len() as u64;
             if entry.index != expected {
-                return Err(self.fail(&format!(
+                return Err(self.fail(format!(
                     "the Raft log is corrupt: expected entry {expected}, found {}",
                     entry.index
                 )));
@@ -314,7 +314,7 @@ impl LogStore {
         batch.put(HARD_STATE, self.encode(&self.hard_state)?);
         self.disk
             .apply(batch, false)
-            .map_err(|error| self.fail(&error.to_string()))
+            .map_err(|error| self.fail(error))
     }
 
     /// Replaces everything up to the snapshot's index by the snapshot: after one came from the leader, or to keep the log short.
@@ -364,35 +364,31 @@ impl LogStore {
     }
 
     fn read(&self, key: &[u8]) -> Result<Option<Vec<u8>>, LogStoreError> {
-        self.disk
-            .read(key)
-            .map_err(|error| self.fail(&error.to_string()))
+        self.disk.read(key).map_err(|error| self.fail(error))
     }
 
     fn write(&self, batch: Changes) -> Result<(), LogStoreError> {
         self.disk
             .apply(batch, true)
-            .map_err(|error| self.fail(&error.to_string()))
+            .map_err(|error| self.fail(error))
     }
 
     fn encode<M: protobuf::Message>(&self, message: &M) -> Result<Vec<u8>, LogStoreError> {
-        message
-            .write_to_bytes()
-            .map_err(|error| self.fail(&error.to_string()))
+        message.write_to_bytes().map_err(|error| self.fail(error))
     }
 
     fn decode<M: protobuf::Message>(&self, bytes: &[u8]) -> Result<M, LogStoreError> {
         let mut message = M::new();
         message
             .merge_from_bytes(bytes)
-            .map_err(|error| self.fail(&format!("a record is corrupt: {error}")))?;
+            .map_err(|error| self.fail(format!("a record is corrupt: {error}")))?;
         Ok(message)
     }
 
-    fn fail(&self, message: &str) -> LogStoreError {
+    fn fail(&self, message: impl ToString) -> LogStoreError {
         LogStoreError::Io {
             path: self.path.clone(),
-            message: message.to_owned(),
+            message: message.to_string(),
         }
     }
 }

@@ -11,7 +11,7 @@ use parking_lot::RwLock;
 use protobuf::Message as _;
 use raft::prelude::Message;
 use tokio::sync::mpsc;
-use tokio_util::sync::CancellationToken;
+use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 use tonic::Code;
 use weir_common::limits;
@@ -79,42 +79,39 @@ pub struct Target {
 struct Link {
     target: Target,
     queue: mpsc::Sender<Message>,
-    stop: CancellationToken,
+    _stop: DropGuard,
+}
+
+/// This member, as the sender of messages.
+#[derive(Clone)]
+pub(super) struct Origin {
+    pub cluster_id: String,
+    pub incarnation: u64,
+    pub address: String,
+    pub node: mpsc::Sender<Input>,
+    pub view: Arc<RwLock<MetaState>>,
 }
 
 /// Where the node puts what it has to say.
 pub struct Outbox {
     links: Links,
-    own_incarnation: u64,
-    own_address: String,
-    node: mpsc::Sender<Input>,
-    view: Arc<RwLock<MetaState>>,
+    origin: Origin,
     peers: BTreeMap<u64, Link>,
 }
 
 impl Outbox {
-    /// No peers yet.
-    pub(super) fn new(
-        links: Links,
-        own_incarnation: u64,
-        own_address: String,
-        node: mpsc::Sender<Input>,
-        view: Arc<RwLock<MetaState>>,
-    ) -> Self {
+    pub(super) fn new(links: Links, origin: Origin) -> Self {
         Self {
             links,
-            own_incarnation,
-            own_address,
-            node,
-            view,
+            origin,
             peers: BTreeMap::new(),
         }
     }
 
     /// Messages carry this incarnation from now on. Ends all links.
     pub(super) fn reincarnate(&mut self, incarnation: u64) {
-        self.own_incarnation = incarnation;
-        self.set(BTreeMap::new());
+        self.origin.incarnation = incarnation;
+        self.peers.clear();
     }
 
     /// Hands a message to its peer's queue; drops it if the queue is full.
@@ -126,13 +123,8 @@ impl Outbox {
 
     /// From now on the peers are these: links to others end, links to new ones begin.
     pub(super) fn set(&mut self, targets: BTreeMap<u64, Target>) {
-        self.peers.retain(|id, link| {
-            let stays = targets.get(id) == Some(&link.target);
-            if !stays {
-                link.stop.cancel();
-            }
-            stays
-        });
+        self.peers
+            .retain(|id, link| targets.get(id) == Some(&link.target));
         for (id, target) in targets {
             if self.peers.contains_key(&id) {
                 continue;
@@ -148,17 +140,9 @@ impl Outbox {
 
     /// A peer that the log has not named yet has spoken: it can be answered until the members are set anew.
     pub(super) fn meet(&mut self, id: u64, target: Target) {
-        if self
-            .peers
-            .get(&id)
-            .is_some_and(|link| link.target == target)
-        {
-            return;
-        }
-        if let Ok(link) = self.link(id, target)
-            && let Some(former) = self.peers.insert(id, link)
-        {
-            former.stop.cancel();
+        let is_known = self.peers.get(&id).map(|link| &link.target) == Some(&target);
+        if !is_known && let Ok(link) = self.link(id, target) {
+            self.peers.insert(id, link);
         }
     }
 
@@ -177,12 +161,8 @@ impl Outbox {
         let peer = Peer {
             id,
             incarnation: target.incarnation,
-            own_incarnation: self.own_incarnation,
-            own_address: self.own_address.clone(),
-            cluster_id: self.links.cluster_id.clone(),
+            origin: self.origin.clone(),
             routes,
-            node: self.node.clone(),
-            view: Arc::clone(&self.view),
             reachable: true,
             warned_at: None,
         };
@@ -192,7 +172,7 @@ impl Outbox {
         Ok(Link {
             target,
             queue,
-            stop,
+            _stop: stop.drop_guard(),
         })
     }
 }
@@ -200,13 +180,9 @@ impl Outbox {
 struct Peer {
     id: u64,
     incarnation: u64,
-    own_incarnation: u64,
-    own_address: String,
-    cluster_id: String,
+    origin: Origin,
     /// Addresses with their clients; the first is in use.
     routes: VecDeque<(String, RaftTransportClient<Channel>)>,
-    node: mpsc::Sender<Input>,
-    view: Arc<RwLock<MetaState>>,
     reachable: bool,
     warned_at: Option<Instant>,
 }
@@ -278,17 +254,17 @@ impl Peer {
             return false;
         };
         let mut request = tonic::Request::new(v1::RaftStepRequest {
-            cluster_id: self.cluster_id.clone(),
+            cluster_id: self.origin.cluster_id.clone(),
             from: first.from,
             to: first.to,
             message: encoded.remove(0),
             more_messages: encoded,
-            from_incarnation: self.own_incarnation,
+            from_incarnation: self.origin.incarnation,
             to_incarnation: self.incarnation,
-            from_address: self.own_address.clone(),
+            from_address: self.origin.address.clone(),
             from_version: weir_proto::WEIR_VERSION.to_owned(),
             from_max_cluster_version: MAX_CLUSTER_VERSION,
-            from_identity: self.view.read().cluster.identity.clone(),
+            from_identity: self.origin.view.read().cluster.identity.clone(),
         });
         request.set_timeout(if is_snapshot {
             SNAPSHOT_TIMEOUT
@@ -326,6 +302,6 @@ impl Peer {
 
     /// The node may be busy: then it learns it from the next message.
     fn tell(&self, input: Input) {
-        let _ = self.node.try_send(input);
+        let _ = self.origin.node.try_send(input);
     }
 }

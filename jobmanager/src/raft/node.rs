@@ -1,7 +1,7 @@
 //! Starts and ends the thread that takes part in Raft (see `driver.rs`).
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ use super::handle::{Peers, RaftHandle, RaftStatus, Reply};
 use super::log_store::{Identity, LogStore, LogStoreError};
 use super::logger;
 use super::membership::{Change, Members};
-use super::network::{Links, Outbox, Target};
+use super::network::{Links, Origin, Outbox, Target};
 use super::reads::Reads;
 use super::snapshot;
 use super::upgrade::{Build, Builds};
@@ -73,9 +73,9 @@ pub(super) enum Input {
     Stop,
 }
 
-/// The node cannot start.
+/// Why the node cannot start, or has to stop.
 #[derive(Debug, thiserror::Error)]
-pub enum StartError {
+pub enum NodeError {
     /// The data folder.
     #[error(transparent)]
     Log(#[from] LogStoreError),
@@ -94,6 +94,9 @@ pub enum StartError {
     /// The thread cannot be made.
     #[error("raft thread: {0}")]
     Thread(std::io::Error),
+    /// A peer has refused this member.
+    #[error("{0}")]
+    Expelled(String),
 }
 
 /// The running node; owns its thread.
@@ -118,7 +121,7 @@ pub struct Who {
 
 impl RaftNode {
     /// Starts the thread. With an empty data folder it takes part in nothing before it is told how it comes in (see `entry.rs`).
-    pub fn start(log: LogStore, who: Who, links: Links) -> Result<(Self, RaftHandle), StartError> {
+    pub fn start(log: LogStore, who: Who, links: Links) -> Result<(Self, RaftHandle), NodeError> {
         for address in who.configured.values() {
             links.client(address)?;
         }
@@ -132,7 +135,7 @@ impl RaftNode {
                 && log.identity().map(|own| own.incarnation) == Some(member.incarnation)
         };
         if state.members.get(&who.id).is_some_and(removed) {
-            return Err(StartError::Removed(who.id));
+            return Err(NodeError::Removed(who.id));
         }
         let (input, inputs) = mpsc::channel(INPUTS);
         let (status, status_receiver) = watch::channel(RaftStatus::default());
@@ -153,19 +156,14 @@ impl RaftNode {
             who,
             links,
             inputs,
-            input: input.clone(),
             status,
-            view: Arc::clone(&handle.view),
-            addresses: Arc::clone(&handle.addresses),
+            handle: handle.clone(),
         };
         seat.publish();
-        let failure = Arc::clone(&handle.failure);
         let thread = match seat.links.threads {
-            Threads::Dedicated => {
-                Some(spawn_thread(seat.run(failure)).map_err(StartError::Thread)?)
-            }
+            Threads::Dedicated => Some(spawn_thread(seat.run()).map_err(NodeError::Thread)?),
             Threads::Simulated => {
-                tokio::spawn(seat.run(failure));
+                tokio::spawn(seat.run());
                 None
             }
         };
@@ -216,26 +214,23 @@ struct Seat {
     who: Who,
     links: Links,
     inputs: Receiver<Input>,
-    input: Sender<Input>,
     status: watch::Sender<RaftStatus>,
-    view: Arc<RwLock<MetaState>>,
-    addresses: Arc<Addresses>,
+    handle: RaftHandle,
 }
 
 impl Seat {
-    async fn run(mut self, failure: Arc<OnceLock<String>>) -> Result<(), String> {
+    async fn run(mut self) -> Result<(), String> {
         // The status channel signals the end, so it stays open until the failure is stored.
-        let _status = self.status.clone();
+        let (_status, failure) = (self.status.clone(), Arc::clone(&self.handle.failure));
         let result = match self.take().await {
             Ok(true) => self.drive().await,
             Ok(false) => Ok(()),
-            Err(error) => Err(error.to_string()),
+            Err(error) => Err(error.into()),
         };
-        if let Err(error) = &result {
+        result.map_err(|error| {
             tracing::error!("Raft stopped: {error}");
-            failure.get_or_init(|| error.clone());
-        }
-        result
+            failure.get_or_init(|| error.to_string()).clone()
+        })
     }
 
     /// Until this member has founded the cluster or waits to be let in; false: the process ends before that.
@@ -252,7 +247,7 @@ impl Seat {
                     let first = MetaState::of_members(first_members(&self.who.configured));
                     let voters = first.members.keys().copied().collect();
                     self.log.found(identity(0), voters, first.encode())?;
-                    *self.view.write() = first;
+                    *self.handle.view.write() = first;
                 }
                 Some(Input::Claim { incarnation }) => self.log.claim(identity(incarnation))?,
                 Some(Input::Stop) | None => return Ok(false),
@@ -278,31 +273,31 @@ impl Seat {
         });
     }
 
-    async fn drive(self) -> Result<(), String> {
+    async fn drive(self) -> Result<(), NodeError> {
         let metadata = self.log.last_snapshot().get_metadata();
         let (applied, conf_state) = (metadata.index, metadata.get_conf_state().clone());
         let incarnation = self.log.identity().map_or(0, |own| own.incarnation);
         let config = raft_config(self.who.id, applied);
         let alone = conf_state.voters == [self.who.id];
-        let raft = RawNode::new(&config, self.log, &logger::logger())
-            .map_err(|error| error.to_string())?;
+        let raft = RawNode::new(&config, self.log, &logger::logger())?;
+        let origin = Origin {
+            cluster_id: self.who.cluster_id.clone(),
+            incarnation,
+            address: self.who.address.clone(),
+            node: self.handle.input,
+            view: Arc::clone(&self.handle.view),
+        };
         let mut driver = Driver {
             raft,
             inputs: self.inputs,
-            outbox: Outbox::new(
-                self.links,
-                incarnation,
-                self.who.address.clone(),
-                self.input,
-                Arc::clone(&self.view),
-            ),
+            outbox: Outbox::new(self.links, origin),
             builds: Builds::from([(self.who.id, Build::own())]),
             raise: None,
             who: self.who,
             incarnation,
             status: self.status,
-            view: self.view,
-            addresses: self.addresses,
+            view: self.handle.view,
+            addresses: self.handle.addresses,
             conf_state,
             waiting: HashMap::new(),
             reads: Reads::default(),

@@ -306,7 +306,7 @@ async fn members_are_added_and_removed_one_at_a_time() {
     assert!(matches!(own, Err(ProposeError::Membership(Refusal::Leads))));
     members[&leader]
         .raft
-        .yield_leadership(Duration::from_secs(10))
+        .yield_to(None, Duration::from_secs(10))
         .await;
     until("another leader", || {
         fourth.leads() || members.iter().any(|(id, m)| *id != leader && m.leads())

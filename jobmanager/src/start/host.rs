@@ -11,7 +11,7 @@ use weir_proto::transport::{self, Connection};
 use crate::error::JobManagerError;
 use crate::raft::disk::Disk;
 use crate::raft::log_store::LogStore;
-use crate::raft::node::StartError;
+use crate::raft::node::NodeError;
 use crate::threads::Threads;
 
 pub(super) type Incoming = BoxStream<'static, io::Result<Box<dyn Connection>>>;
@@ -51,7 +51,7 @@ impl Host {
             .run(move || LogStore::open(&data_dir, &cluster_id, id))
             .await
             .map_err(|error| JobManagerError::Stopped(error.to_string()))?
-            .map_err(StartError::from)?;
+            .map_err(NodeError::from)?;
         Ok(Self {
             address,
             incoming: access.incoming(listener),
@@ -73,7 +73,7 @@ impl Host {
                 &config.cluster_id,
                 settings.id,
             )
-            .map_err(StartError::from)?,
+            .map_err(NodeError::from)?,
             threads: Threads::Simulated,
         })
     }

@@ -36,7 +36,7 @@ pub enum Error {
     },
     /// Has only a general cause, such as an outage or an invalid request.
     #[error(transparent)]
-    Failed(Problem),
+    Failed(#[from] Problem),
 }
 
 impl Error {

@@ -9,7 +9,8 @@ use weir_proto::v1::deploy_application_response::Change;
 use super::{Call, snapshots};
 use crate::api::errors::planning_status;
 use crate::api::visibility::{check_application, check_job};
-use crate::application;
+use crate::job::programs::Uploads;
+
 use crate::application::namesakes;
 use crate::application::planning::Workspace;
 use crate::job::profile::Profile;
@@ -29,7 +30,7 @@ pub async fn deploy(
         record,
         spec: &spec,
         profile: select_profile(call, record, &spec, &request.owner)?,
-        uploads: call.uploads(),
+        uploads: Uploads::of(&leader.storage, &call.caller).map_err(Into::into),
     };
     let is_dry_run = request.dry_run;
     if let Some(operation) = record
@@ -136,16 +137,8 @@ async fn propose(
         artifacts,
     } = deployment;
     let is_new = command.version.is_some();
-    let request = call.request(Command::Deploy(Box::new(command)));
-    let accepted = application::submit(
-        &call.leader.applications,
-        &call.name,
-        request,
-        artifacts,
-        |record| Ok(check_application(&call.caller, record)?),
-    )
-    .await?;
-    response.operation = accepted.operation;
+    let command = Command::Deploy(Box::new(command));
+    response.operation = call.submit(&call.name, command, artifacts).await?.operation;
     // A concurrent deployment may have taken the expected number.
     if let Some(operation) = response
         .operation

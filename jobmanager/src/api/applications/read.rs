@@ -69,7 +69,7 @@ pub fn details(
     let ready = record.snapshots.iter();
     let ready = ready.filter(|it| it.status() == v1::application_snapshot::Status::Ready);
     let operation = record.active_operation().or(record.operations.last());
-    let report = leader.applications.autoscaling().report(&record.name);
+    let report = leader.applications.autoscaling.report(&record.name);
     v1::GetApplicationResponse {
         application: Some(summary(leader, record)),
         version: record

@@ -14,7 +14,7 @@ use weir_proto::v1::repair::{Kind as Repair, ResetEventTime};
 
 use super::{Call, refused};
 use crate::cluster::provisioning;
-use crate::job::programs::{Planner, check_connections};
+use crate::job::programs::Planner;
 use crate::raft::meta::version::MAX_CLUSTER_VERSION;
 use crate::storage::files::StorageError;
 
@@ -122,7 +122,7 @@ async fn topic_id(
         schema: source.read_schema.clone(),
         ..Default::default()
     };
-    let checked = tokio::time::timeout(TOPIC_ID_TIMEOUT, check_connections(planner, vec![table]));
+    let checked = tokio::time::timeout(TOPIC_ID_TIMEOUT, planner.check_connections(vec![table]));
     checked
         .await
         .ok()?

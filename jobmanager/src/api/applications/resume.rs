@@ -32,42 +32,31 @@ pub async fn rollback(
     request: &v1::RollbackApplicationRequest,
 ) -> Result<v1::RollbackApplicationResponse, Status> {
     let record = call.find()?;
-    let (
-        to_version,
-        Rollback {
-            mut restore,
-            backfill,
-            mut response,
-        },
-    ) = if call.is_retry(&record)? {
+    let (to_version, mut rollback) = if call.is_retry(&record)? {
         (request.to_version, Rollback::default())
     } else {
         let version = planning::rollback_target(&record, request).map_err(planning_status)?;
         Profile::of_version(&call.leader.storage, version)?.check_caller(&call.caller)?;
-        let checked = planning::rollback(
-            context(&call.leader.applications, Some(&record)),
-            &record,
-            version,
-            request,
-        )
-        .await;
+        let context = context(&call.leader.applications, Some(&record));
+        let checked = planning::rollback(context, &record, version, request).await;
         (version.number, checked.map_err(planning_status)?)
     };
-    restore.stored_plan = request.stored_plan;
+    rollback.restore.stored_plan = request.stored_plan;
+    let mut response = rollback.response;
     if request.dry_run {
         response.operation = Some(v1::ApplicationOperation {
             kind: v1::application_operation::Kind::Rollback.into(),
             from_version: record.target_version().map_or(0, |version| version.number),
             to_version,
-            backfill: backfill.is_some(),
+            backfill: rollback.backfill.is_some(),
             ..Default::default()
         });
     } else {
         let command = Command::Rollback {
             to_version,
-            restore,
+            restore: rollback.restore,
             always_new_version: request.always_new_version,
-            backfill,
+            backfill: rollback.backfill,
         };
         response.operation = call.send(command).await?;
     }

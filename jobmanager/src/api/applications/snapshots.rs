@@ -8,9 +8,7 @@ use std::time::Duration;
 
 use tonic::Status;
 use weir_access::Principal;
-use weir_application::reconcile::{
-    Accepted, Command, MetadataChange, RecordExt as _, Refusal, layout,
-};
+use weir_application::reconcile::{Command, MetadataChange, RecordExt as _, Refusal, layout};
 use weir_planning::state::check_restore;
 use weir_proto::v1;
 use weir_proto::v1::application_snapshot::Status as SnapshotStatus;
@@ -18,7 +16,7 @@ use weir_proto::v1::application_snapshot::Status as SnapshotStatus;
 use super::{Call, check_snapshot_name, refused};
 use crate::api::errors::planning_status;
 use crate::api::visibility::check_application;
-use crate::application;
+
 use crate::job::profile::Profile;
 use crate::leadership::Layers;
 use crate::raft::meta::references::Reference;
@@ -44,7 +42,9 @@ pub async fn create(
         annotations: request.annotations,
         ..Default::default()
     };
-    let accepted = send(call, &call.name, Command::Snapshot(Box::new(snapshot))).await?;
+    let accepted = call
+        .submit(&call.name, Command::Snapshot(Box::new(snapshot)), None)
+        .await?;
     Ok(v1::CreateSnapshotResponse {
         operation: accepted.operation,
         snapshot: accepted.snapshot,
@@ -62,7 +62,7 @@ pub async fn delete(
         created_ms: request.snapshot_created_ms,
         standalone: request.standalone,
     };
-    let accepted = send(call, &record, command).await?;
+    let accepted = call.submit(&record, command, None).await?;
     Ok(v1::DeleteSnapshotResponse {
         operation: accepted.operation,
         snapshot: accepted.snapshot,
@@ -159,7 +159,7 @@ pub async fn update_metadata(
         remove_annotations: request.remove_annotations,
     };
     let command = Command::UpdateMetadata(Box::new(change));
-    send(call, &record, command).await.map(drop)
+    call.submit(&record, command, None).await.map(drop)
 }
 
 pub async fn list_standalone(
@@ -177,7 +177,7 @@ pub async fn list_standalone(
         let wanted = standalone.filter(|it| name.is_empty() || it.name == name);
         listed.extend(wanted.map(|snapshot| describe(leader, record, snapshot)));
     }
-    leader.applications.exports().retain(&records);
+    leader.applications.exports.retain(&records);
     let mut snapshots: Vec<_> = stream::iter(listed)
         .buffered(PARALLEL_READS)
         .collect()
@@ -191,7 +191,7 @@ async fn describe(
     record: &v1::ApplicationRecord,
     snapshot: &v1::ApplicationSnapshot,
 ) -> v1::StandaloneSnapshot {
-    let (exports, mut snapshot) = (&leader.applications.exports(), snapshot.clone());
+    let (exports, mut snapshot) = (&leader.applications.exports, snapshot.clone());
     exports.add_progress(&mut snapshot);
     v1::StandaloneSnapshot {
         has_flink_state: exports
@@ -243,12 +243,10 @@ pub async fn resolve(
 /// Fails if deleting the application would leave one record too many behind.
 pub fn check_room_for_remainder(leader: &Layers, name: &str) -> Result<(), Status> {
     let record = leader.term.view().application(name);
-    let leaves_one = record.is_some_and(|it| it.snapshots.iter().any(|it| it.standalone));
-    if leaves_one {
-        check_room(leader)
-    } else {
-        Ok(())
+    if record.is_some_and(|record| record.snapshots.iter().any(|snapshot| snapshot.standalone)) {
+        check_room(leader)?;
     }
+    Ok(())
 }
 
 /// Fails if there is no room for another record without an application.
@@ -289,15 +287,4 @@ fn holder(
         is_allowed(record.application_name()) && check_application(&call.caller, record).is_ok()
     });
     allowed.ok_or_else(|| refused(Refusal::NoStandaloneSnapshot(snapshot.to_owned())))
-}
-
-pub(super) async fn send(call: &Call, record: &str, command: Command) -> Result<Accepted, Status> {
-    Ok(application::submit(
-        &call.leader.applications,
-        record,
-        call.request(command),
-        None,
-        |record| Ok(check_application(&call.caller, record)?),
-    )
-    .await?)
 }

@@ -11,7 +11,7 @@ use weir_proto::v1;
 use weir_proto::v1::application_snapshot::Status as SnapshotStatus;
 use weir_snapshot::{SnapshotError, Store, rescale};
 
-use super::snapshots::{check_room, record_name, send};
+use super::snapshots::{check_room, record_name};
 use super::{Call, check_snapshot_name, refused};
 use crate::application::canonical::Content;
 use crate::job::profile::Profile;
@@ -34,7 +34,7 @@ pub async fn export(
         destination: check_destination(call, &record, &request.destination).await?,
         is_canonical: request.canonical,
     };
-    let snapshot = send(call, &record, command).await?.snapshot;
+    let snapshot = call.submit(&record, command, None).await?.snapshot;
     let mut operations = snapshot
         .into_iter()
         .flat_map(|snapshot| snapshot.operations);
@@ -184,7 +184,7 @@ pub async fn import(
         profile: profile.name,
     };
     let record = format!("{}/{}", call.name, crate::application::new_directory_id());
-    let snapshot = send(call, &record, command).await?.snapshot;
+    let snapshot = call.submit(&record, command, None).await?.snapshot;
     Ok(v1::ImportSnapshotResponse { snapshot })
 }
 

@@ -14,7 +14,7 @@ use crate::api::errors::planning_status;
 use crate::api::visibility::check_application;
 use crate::application::planning::Workspace;
 use crate::job::profile::Profile;
-use crate::job::programs::{self, Uploads};
+use crate::job::programs::Uploads;
 use crate::leadership::Layers;
 
 const TESTS_BYTES: usize = 1 << 20;
@@ -30,7 +30,9 @@ pub async fn infer_table(
     let record = leader.term.view().application(&request.name);
     let spec = spec_of(record.as_deref(), &request.name, &request.profile);
     let workspace = workspace_of(leader, caller, record.as_deref(), &spec)?;
-    Ok(programs::infer_table(workspace.task_managers(), request).await?)
+    let planner = workspace.task_managers();
+    let inferred = planner.send("infer a table", |it| it.infer = Some(request));
+    Ok(inferred.await?.inferred.unwrap_or_default())
 }
 
 pub async fn test_script(
@@ -59,7 +61,9 @@ pub async fn test_script(
         tests: request.tests,
         comparison: None,
     };
-    Ok(programs::run_tests(workspace.task_managers(), tests).await?)
+    let planner = workspace.task_managers();
+    let tested = planner.send("run tests", |request| request.tests = Some(tests));
+    Ok(tested.await?.tested.unwrap_or_default())
 }
 
 /// That of the application's latest version, if there is one.

@@ -11,7 +11,7 @@ use crate::api::errors::planning_status;
 use crate::application::planning;
 use crate::cluster::members::Tenant;
 use crate::job::profile::Profile;
-use crate::job::programs::{self, Planner};
+use crate::job::programs::Planner;
 use crate::leadership::Layers;
 
 const DEFAULT_LETTERS: u32 = 20;
@@ -31,7 +31,7 @@ pub async fn read(
         )));
     }
     let name = &request.application;
-    let record = super::application(&leader.term.view(), caller, name)?;
+    let record = super::visible_application(&leader.term.view(), caller, name)?;
     let context = planning::context(&leader.applications, Some(&record));
     let latest = Previous::load(context, record.target_version()).await;
     let Some(latest) = latest.map_err(planning_status)? else {
@@ -71,7 +71,8 @@ pub async fn read(
                 },
                 ..read
             };
-            programs::read_dead_letters(task_managers, read).await?
+            let read = task_managers.send("read dead letters", |it| it.dead_letters = Some(read));
+            read.await?.dead_letters.unwrap_or_default()
         }
     };
     Ok(v1::ReadDeadLettersResponse {

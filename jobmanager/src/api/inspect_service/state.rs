@@ -49,7 +49,7 @@ fn hold(
     let name = &request.application;
     // While the view is locked, no later checkpoint can replace this one.
     let view = leader.term.view();
-    let record = super::application(&view, caller, name)?;
+    let record = super::visible_application(&view, caller, name)?;
     let point = if request.snapshot.is_empty() {
         record.latest_restore_point(view.job(&record.state().job_id).as_deref())
     } else {

@@ -9,21 +9,11 @@ use weir_common::problem::{ErrorCode, Problem};
 use weir_proto::v1;
 use weir_snapshot::{Store, paths};
 
-use crate::api::errors::propose_status;
 use crate::api::visibility::check_job;
 use crate::job::profile::Profile;
 use crate::job::{JobError, JobHandle};
 use crate::leadership::Layers;
-use crate::leadership::leader::Leader;
 use crate::raft::meta::view::{has_ended, state_name};
-
-/// The leadership, confirmed by a quorum, so that reads are linearizable.
-pub async fn current(leader: &Leader) -> Result<Arc<Layers>, Status> {
-    let leader = leader.get()?;
-    let confirmed = leader.term.raft.read_barrier().await;
-    confirmed.map_err(|error| propose_status(&error))?;
-    Ok(leader)
-}
 
 /// Only its application may change an application's job. `command` gives the alternative.
 pub fn check_plain(record: &v1::JobRecord, command: fn(&str) -> String) -> Result<(), Status> {

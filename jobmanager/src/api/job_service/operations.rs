@@ -23,9 +23,9 @@ const LOG_POLLS: u32 = 100;
 /// Checks the request and starts its operation, unless the trigger ID is known.
 pub async fn trigger(
     leader: &Arc<Layers>,
+    job: Arc<v1::JobRecord>,
     request: v1::TriggerJobOperationRequest,
 ) -> Result<v1::JobOperation, Status> {
-    let job = record(leader, &request.job_id)?;
     let operation = new_operation(&request)?;
     let command: fn(&str) -> String = match operation.kind() {
         Kind::Stop => |name| format!("`weir app stop {name}`"),
@@ -35,9 +35,7 @@ pub async fn trigger(
     if let Some(known) = find(leader, &job, &operation.trigger_id) {
         return repeated(known, &operation);
     }
-    if has_ended(job.state()) {
-        return Err(ended(&job));
-    }
+    let job = active(job)?;
     let folder = match operation.kind() {
         Kind::Checkpoint => check_periodic(&job).map(|()| String::new())?,
         _ => savepoint_folder(leader, &job, &request.savepoint_directory).await?,
@@ -51,23 +49,22 @@ pub async fn trigger(
         let begun = operations.begin(&job.job_id, operation.clone());
         begun.map_err(|error| Status::resource_exhausted(error.to_string()))?;
     }
-    leader.term.spawn(run(
-        Arc::clone(leader),
-        job,
-        handle,
-        operation.clone(),
-        folder,
-        request.drain,
-    ));
+    let stop = Stop {
+        base: folder,
+        request_id: operation.trigger_id.clone(),
+        drain: request.drain,
+    };
+    let running = run(Arc::clone(leader), job, handle, operation.clone(), stop);
+    leader.term.spawn(running);
     Ok(operation)
 }
 
 pub fn get(
     leader: &Layers,
-    request: &v1::GetJobOperationRequest,
+    job: &v1::JobRecord,
+    trigger_id: &str,
 ) -> Result<v1::JobOperation, Status> {
-    let job = record(leader, &request.job_id)?;
-    find(leader, &job, &request.trigger_id).ok_or_else(|| {
+    find(leader, job, trigger_id).ok_or_else(|| {
         Status::not_found(format!(
             "job {} has no operation with this trigger ID; an operation is forgotten an hour after \
              its end, or when the leader changes",
@@ -162,7 +159,7 @@ fn find(leader: &Layers, job: &v1::JobRecord, trigger_id: &str) -> Option<v1::Jo
 }
 
 fn operations(leader: &Layers) -> parking_lot::MutexGuard<'_, Operations> {
-    leader.jobs.history().operations.lock()
+    leader.jobs.history.operations.lock()
 }
 
 fn recorded_stop(job: &v1::JobRecord, trigger_id: &str) -> Option<v1::JobOperation> {
@@ -191,29 +188,21 @@ fn recorded_stop(job: &v1::JobRecord, trigger_id: &str) -> Option<v1::JobOperati
     Some(stop)
 }
 
+/// `stop.base` is also the directory of a savepoint.
 async fn run(
     leader: Arc<Layers>,
     job: Arc<v1::JobRecord>,
     handle: JobHandle,
     mut operation: v1::JobOperation,
-    folder: String,
-    drain: bool,
+    stop: Stop,
 ) {
-    let trigger_id = operation.trigger_id.clone();
     let outcome = match operation.kind() {
         Kind::Checkpoint => checkpoint(&leader, &job.job_id, &handle).await.map(|it| {
             operation.checkpoint_id = it.checkpoint_id;
             it.path
         }),
-        Kind::Stop => {
-            let stop = Stop {
-                base: folder,
-                request_id: trigger_id,
-                drain,
-            };
-            handle.stop(stop).await.map_err(Status::from)
-        }
-        _ => handle.savepoint(folder).await.map_err(Status::from),
+        Kind::Stop => handle.stop(stop).await.map_err(Status::from),
+        _ => handle.savepoint(stop.base).await.map_err(Status::from),
     };
     match outcome {
         Ok(path) => {
@@ -246,7 +235,7 @@ async fn checkpoint(
     handle: &JobHandle,
 ) -> Result<v1::CheckpointStats, Status> {
     handle.attached().await;
-    let history = leader.jobs.history();
+    let history = &leader.jobs.history;
     let newest_id = history.read(&*record(leader, job_id)?, |it| it.checkpoints.newest_id());
     loop {
         let job = record(leader, job_id)?;

@@ -8,7 +8,6 @@ use std::time::Duration;
 use weir_application::reconcile::{Command, RecordExt, Request};
 use weir_application::spec::SpecExt;
 use weir_autoscaler::{Autoscaler, Decision, Observation, Obstacle};
-use weir_common::config::AutoscalerConfig;
 use weir_proto::v1;
 
 use super::Report;
@@ -34,13 +33,6 @@ struct Tracked {
 }
 
 impl Tracked {
-    fn new(config: &AutoscalerConfig) -> Self {
-        Self {
-            autoscaler: Autoscaler::new(config.clone()),
-            logged_ms: HashMap::new(),
-        }
-    }
-
     /// Returns whether the decision is worth recording.
     fn log(&mut self, application: &str, decision: &Decision, now_ms: u64) -> bool {
         if decision.rescale().is_some() {
@@ -77,16 +69,9 @@ fn step(
     applications: &Applications,
     jobs: &mut HashMap<String, Tracked>,
 ) -> Vec<(String, Decision)> {
-    let silence_ms = applications
-        .env
-        .config
-        .jobmanager
-        .heartbeat_interval_ms
-        .saturating_mul(MISSED_HEARTBEATS);
-    let heard_since_ms = applications
-        .cluster
-        .lease_ms()
-        .saturating_sub_unsigned(silence_ms);
+    let config = &applications.env.config;
+    let silence_ms = (config.jobmanager.heartbeat_interval_ms).saturating_mul(MISSED_HEARTBEATS);
+    let heard_since_ms = (applications.cluster.lease_ms()).saturating_sub_unsigned(silence_ms);
     let mut readings = observe::readings(&applications.cluster.members(), heard_since_ms);
     let mut former = std::mem::take(jobs);
     let (mut reports, mut rescales) = (HashMap::new(), Vec::new());
@@ -98,11 +83,20 @@ fn step(
             continue;
         };
         let known = former.remove(&job.job_id);
-        let mut tracked =
-            known.unwrap_or_else(|| Tracked::new(&applications.env.config.autoscaler));
+        let mut tracked = known.unwrap_or_else(|| Tracked {
+            autoscaler: Autoscaler::new(config.autoscaler.clone()),
+            logged_ms: HashMap::new(),
+        });
         let decision = tracked.autoscaler.step(&observation);
         if tracked.log(&application.name, &decision, observation.now_ms) {
-            remember(applications, &application, &decision);
+            let made = v1::ScalingDecision {
+                time_ms: applications.env.clock.now_ms(),
+                from_parallelism: decision.from,
+                to_parallelism: decision.to,
+                description: decision.to_string(),
+            };
+            let mut decisions = applications.autoscaling.decisions.lock();
+            decisions.push((Arc::clone(&application), made));
         }
         jobs.insert(job.job_id.clone(), tracked);
         reports.insert(application.name.clone(), report(&observation, &decision));
@@ -112,21 +106,6 @@ fn step(
     }
     *applications.autoscaling.reports.lock() = reports;
     rescales
-}
-
-fn remember(
-    applications: &Applications,
-    application: &Arc<v1::ApplicationRecord>,
-    decision: &Decision,
-) {
-    let made = v1::ScalingDecision {
-        time_ms: applications.env.clock.now_ms(),
-        from_parallelism: decision.from,
-        to_parallelism: decision.to,
-        description: decision.to_string(),
-    };
-    let mut decisions = applications.autoscaling.decisions.lock();
-    decisions.push((Arc::clone(application), made));
 }
 
 fn active_jobs(
@@ -187,7 +166,8 @@ async fn request(applications: &Arc<Applications>, application: &str, decision: 
         command: Command::Rescale(decision.to),
         precondition: None,
     };
-    if let Err(error) = application::request(applications, application, request).await {
+    let submitted = application::submit(applications, application, request, None, |_| Ok(()));
+    if let Err(error) = submitted.await {
         tracing::warn!(application = %application, %error, "autoscaler: the rescale was refused");
     }
 }

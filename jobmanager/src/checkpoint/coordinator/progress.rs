@@ -1,7 +1,6 @@
 //! How far the pending snapshot is, for status and metrics.
 
 use weir_proto::v1;
-use weir_proto::v1::pending_checkpoint::Phase as Shown;
 
 use super::{Coordinator, Phase};
 
@@ -13,7 +12,7 @@ pub struct Progress {
     /// Checkpoint or savepoint.
     pub kind: v1::SnapshotKind,
     /// What it waits for.
-    pub phase: Shown,
+    pub phase: Phase,
     /// On the leader's monotonic clock.
     pub started_ms: i64,
     /// Subtasks that have acknowledged it.
@@ -27,17 +26,14 @@ impl Coordinator {
     pub fn progress(&self) -> Option<Progress> {
         let pending = self.pending.as_ref()?;
         let all = self.subtasks.len();
-        let (phase, acknowledged) = match pending.phase {
-            Phase::Allocating => (Shown::Starting, 0),
-            Phase::Collecting => (Shown::Snapshotting, pending.acknowledged.len()),
-            Phase::Publishing => (Shown::WritingManifest, all),
-            Phase::Recording => (Shown::Recording, all),
-            Phase::Committing => (Shown::Committing, all),
+        let acknowledged = match pending.phase {
+            Phase::Starting | Phase::Snapshotting => pending.acknowledged.len(),
+            _ => all,
         };
         Some(Progress {
             id: pending.id,
             kind: pending.purpose.kind(),
-            phase,
+            phase: pending.phase,
             started_ms: pending.started_ms,
             acknowledged,
             subtasks: all,

@@ -3,6 +3,7 @@
 use weir_job::Capabilities;
 use weir_proto::v1;
 
+use crate::environment::signed_ms;
 use crate::raft::meta::view::retained_checkpoints;
 
 /// Numbers from the graph.
@@ -32,7 +33,7 @@ impl Settings {
     /// Of a job.
     pub fn of(graph: &v1::JobGraph) -> Self {
         let config = graph.checkpoint.clone().unwrap_or_default();
-        let ms = |value: u64| i64::try_from(value).unwrap_or(i64::MAX / 4);
+
         // Updates on a FORWARD edge have no key by which they would find their way.
         let rescales_unaligned = graph
             .edges
@@ -47,13 +48,13 @@ impl Settings {
             interval_ms: if config.directory.is_empty() {
                 0
             } else {
-                ms(config.interval_ms)
+                signed_ms(config.interval_ms)
             },
-            timeout_ms: match ms(config.timeout_ms) {
+            timeout_ms: match signed_ms(config.timeout_ms) {
                 0 => DEFAULT_TIMEOUT_MS,
                 timeout => timeout,
             },
-            min_pause_ms: ms(config.min_pause_ms),
+            min_pause_ms: signed_ms(config.min_pause_ms),
             tolerable_failures: config.tolerable_failures,
             unaligned_after_ms: unaligned.then_some(config.aligned_timeout_ms),
             rescales_unaligned,

@@ -122,7 +122,8 @@ struct Wave {
     owners: BTreeMap<String, BTreeSet<String>>,
 }
 
-pub(super) fn optional(name: &str) -> Pool {
+/// The empty name is that of the shared pool, or of no instance.
+pub fn optional(name: &str) -> Pool {
     (!name.is_empty()).then(|| name.to_owned())
 }
 

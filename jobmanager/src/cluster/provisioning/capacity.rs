@@ -1,9 +1,9 @@
 //! How many slots can be had, and why not more.
 
-use weir_provisioner::{Limits, Obstacle, Pool, Sizing};
+use weir_provisioner::{Limits, Obstacle, Sizing};
 
 use crate::cluster::Cluster;
-use crate::cluster::members::{Members, MemoryShortage, Tenant};
+use crate::cluster::members::{Members, MemoryShortage, Tenant, optional};
 use crate::cluster::scheduler::place::Shortage;
 
 /// Why slots are not available, with the remedy.
@@ -62,17 +62,13 @@ pub(super) fn is_settling(cluster: &Cluster) -> bool {
     cluster.term.monotonic_ms() < cluster.heartbeat_timeout_ms
 }
 
-fn pool(name: &str) -> Pool {
-    (!name.is_empty()).then(|| name.to_owned())
-}
-
 /// The most slots that an application or plain job can have in total, now or by provisioning.
 pub fn obtainable(cluster: &Cluster, tenant: Tenant) -> usize {
     let members = cluster.members.lock();
     let (owner, name) = (tenant.owner, &*members.pool_for(tenant));
     // Asked for every application every second, so it uses the driver's latest result.
     let slots = match &*cluster.provisioning.sizing.lock() {
-        Some(sizing) => sizing.obtainable(owner, &pool(name)),
+        Some(sizing) => sizing.obtainable(owner, &optional(name)),
         None => obtainable_from(cluster, &members, tenant),
     };
     slots.min(members.quota_of_owner(owner, tenant.profile))
@@ -85,7 +81,7 @@ fn obtainable_from(cluster: &Cluster, members: &Members, tenant: Tenant) -> usiz
         return members.available(owner, name);
     };
     let mut cluster = members.cluster(false);
-    let pool = pool(name);
+    let pool = optional(name);
     // The owner's demand keeps its place, or a waiting job would be granted its slots.
     cluster
         .demands
@@ -148,7 +144,7 @@ pub fn check_dedicated(cluster: &Cluster, tenant: Tenant) -> Result<(), Capacity
 
 pub(super) fn obstacle(cluster: &Cluster, pool_name: &str) -> Option<Obstacle> {
     let planner = cluster.provisioning.planner.lock();
-    planner.as_ref()?.obstacle(&pool(pool_name))
+    planner.as_ref()?.obstacle(&optional(pool_name))
 }
 
 /// Why a job does not have its slots, with the remedy. `None` if nothing is in its way.

@@ -17,8 +17,8 @@ use weir_proto::v1;
 use weir_sql::Environment;
 use weir_sql::java::{JavaResolver, question_key};
 
-use super::object::{self, Object, failed, planning_error};
-use super::planning::{Planner, inspect_java};
+use super::object::{Object, failed};
+use super::planning::Planner;
 use super::relay::{self, Request};
 use super::uploads::Uploads;
 use crate::cluster::members::Tenant;
@@ -114,7 +114,7 @@ impl<'a> Java<'a> {
         loop {
             let request = tokio::select! {
                 biased;
-                planned = &mut planning => return planned.map_err(planning_error),
+                planned = &mut planning => return Ok(planned?),
                 Some(request) = requests.recv() => request,
             };
             Box::pin(self.serve(request)).await?;
@@ -133,7 +133,7 @@ impl<'a> Java<'a> {
         if let Some(jar) = known.bundle.jars.get(path) {
             return Ok(jar.clone());
         }
-        let profile = self.profile().map_err(planning_error)?;
+        let profile = self.profile()?;
         if s3_path(path).is_none() {
             let reason = format!(
                 "the script needs the jar '{path}', which was not sent with it; name the jar by an s3:// URL"
@@ -143,12 +143,12 @@ impl<'a> Java<'a> {
                     ErrorCode::Invalid,
                     format!("{reason}, or submit it with `weir job run SCRIPT`"),
                 ),
-                Requester::Application { .. } => object::invalid(format!(
+                Requester::Application { .. } => PlanningError::of_code(format!(
                     "{reason}, or deploy a local script with `weir app deploy`"
                 )),
             });
         }
-        let uploads = self.uploads().map_err(planning_error)?;
+        let uploads = self.uploads()?;
         let object = Object::open(self.jobs, &profile, path, "").await?;
         let (jar, _) = object.upload(&uploads).await?;
         known.files.add(uploads.url(), &jar);
@@ -187,7 +187,7 @@ impl<'a> Java<'a> {
         known: &mut Known,
         mut question: v1::JavaQuestion,
     ) -> Result<v1::JavaAnswer, PlanningError> {
-        let (profile, owner) = (self.profile().map_err(planning_error)?, JobId::random());
+        let (profile, owner) = (self.profile()?, JobId::random());
         self.stage(known, question.environment.get_or_insert_default())
             .await?;
         let tenant = match self.requester {
@@ -198,26 +198,15 @@ impl<'a> Java<'a> {
                 is_dedicated: false,
             },
         };
-        inspect_java(
-            Planner {
-                jobs: self.jobs,
-                tenant,
-            },
-            question,
-        )
-        .await
-        .map_err(planning_error)
+        let jobs = self.jobs;
+        let asked = Planner { jobs, tenant }.send("inspect the Java code", |request| {
+            request.java = Some(question)
+        });
+        let undescribed = "the task manager has not described the Java code";
+        (asked.await?.java).ok_or_else(|| failed(ErrorCode::Internal, undescribed))
     }
 
     /// Puts the jars where the profile's task managers can read them for a while, and sets the location.
-    pub async fn provide(
-        &self,
-        environment: &mut v1::JavaEnvironment,
-    ) -> Result<(), PlanningError> {
-        let mut known = self.known.lock().await;
-        self.stage(&mut known, environment).await
-    }
-
     async fn stage(
         &self,
         known: &mut Known,
@@ -227,28 +216,17 @@ impl<'a> Java<'a> {
         if environment.jars.is_empty() {
             return Ok(());
         }
-        let uploads = self.uploads().map_err(planning_error)?;
-        let fresh = uploads
-            .for_task_managers(&self.profile().map_err(planning_error)?)
-            .map_err(planning_error)?;
-        known
-            .staging
-            .get_or_insert(fresh)
-            .url()
-            .clone_into(&mut environment.location);
+        let uploads = self.uploads()?;
+        let fresh = uploads.for_task_managers(&self.profile()?)?;
+        environment.location = known.staging.get_or_insert(fresh).url().to_owned();
         for jar in &mut environment.jars {
             if known.files.directory_of(jar).is_none() {
-                uploads
-                    .take_all(vec![&mut *jar])
-                    .await
-                    .map_err(planning_error)?;
+                uploads.take_all(vec![&mut *jar]).await?;
             }
             if !known.staged.contains(&jar.sha256) {
                 let directory = known.files.directory_of(jar).unwrap_or(uploads.url());
                 let file = StoredFiles::new(directory, std::iter::once(&*jar));
-                copy_files(&self.jobs.env.s3, &file, &environment.location)
-                    .await
-                    .map_err(planning_error)?;
+                copy_files(&self.jobs.env.s3, &file, &environment.location).await?;
                 known.staged.insert(jar.sha256.clone());
             }
         }
@@ -289,7 +267,7 @@ impl SqlPlanner for Java<'_> {
         &self,
         environment: &mut v1::JavaEnvironment,
     ) -> weir_planning::Result<()> {
-        self.provide(environment).await
+        self.stage(&mut *self.known.lock().await, environment).await
     }
 }
 

@@ -11,10 +11,7 @@ mod uploads;
 
 pub use java::{Java, Requester, java_resolver};
 pub use logs::PlanningLogs;
-pub use object::{Object, planning_error};
-pub use planning::{
-    Planner, check_connections, check_replay, compare, infer_table, inspect, plan,
-    read_dead_letters, run_tests,
-};
+pub use object::Object;
+pub use planning::Planner;
 pub use results::Results;
 pub use uploads::{Uploads, delete_expired};

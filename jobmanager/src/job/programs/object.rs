@@ -14,6 +14,7 @@ use weir_snapshot::{SnapshotError, Store};
 use super::Uploads;
 use crate::job::Jobs;
 use crate::job::profile::Profile;
+use crate::storage::files::StorageError;
 use weir_planning::Error as PlanningError;
 
 /// For a script, or an object's size.
@@ -35,7 +36,7 @@ impl<'a> Object<'a> {
         version_id: &str,
     ) -> Result<Self, PlanningError> {
         let Some(path) = s3_path(url) else {
-            return Err(invalid(
+            return Err(PlanningError::of_code(
                 "the code is empty; a client must send its content unless it is at an s3:// URL",
             ));
         };
@@ -43,7 +44,7 @@ impl<'a> Object<'a> {
         allowed.map_err(|problem| PlanningError::Failed(problem).caused_by_code())?;
         let parts = path.rsplit_once('/').filter(|(_, file)| !file.is_empty());
         let Some((directory, file)) = parts else {
-            return Err(invalid(format!(
+            return Err(PlanningError::of_code(format!(
                 "'{url}' names no object; expected s3://BUCKET/KEY"
             )));
         };
@@ -51,7 +52,7 @@ impl<'a> Object<'a> {
             Store::open(&format!("s3://{directory}"), &jobs.env.s3).map_err(unreadable)?;
         let directory = directory.at_version(version_id);
         let Some(object) = in_time(url, directory.head(file)).await? else {
-            return Err(invalid(match version_id {
+            return Err(PlanningError::of_code(match version_id {
                 "" => format!("{url} does not exist"),
                 _ => format!("version '{version_id}' of {url} does not exist"),
             }));
@@ -69,7 +70,7 @@ impl<'a> Object<'a> {
 
     /// Also returns the MD5. Reads the object twice, because its SHA-256 becomes its name.
     pub async fn upload(&self, uploads: &Uploads) -> Result<(v1::Artifact, String), PlanningError> {
-        Uploads::check_size(self.url, self.size_bytes).map_err(PlanningError::Failed)?;
+        Uploads::check_size(self.url, self.size_bytes)?;
         let name = file_name(self.url);
         let read = || self.directory.read_from(name, 0);
         let (mut sha256, mut md5) = (Sha256::new(), <Md5 as md5::Digest>::new());
@@ -86,10 +87,7 @@ impl<'a> Object<'a> {
         };
         let chunks = read().await.map_err(unreadable)?;
         let chunks = chunks.map_err(|error| unreadable(error).into()).boxed();
-        uploads
-            .receive(&artifact, chunks)
-            .await
-            .map_err(PlanningError::Failed)?;
+        uploads.receive(&artifact, chunks).await?;
         Ok((artifact, hex::encode(md5::Digest::finalize(md5))))
     }
 }
@@ -115,19 +113,16 @@ fn unreadable(error: SnapshotError) -> PlanningError {
         SnapshotError::Store { .. } | SnapshotError::Timeout { .. } => {
             failed(ErrorCode::Unavailable, format!("code: {error}"))
         }
-        _ => invalid(error),
+        _ => PlanningError::of_code(error),
     }
-}
-
-pub fn invalid(reason: impl std::fmt::Display) -> PlanningError {
-    PlanningError::of_code(reason)
 }
 
 pub fn failed(code: ErrorCode, message: impl Into<String>) -> PlanningError {
     PlanningError::Failed(Problem::new(code, message))
 }
 
-/// For the failures of I/O that planning has asked for.
-pub fn planning_error(error: impl Into<Problem>) -> PlanningError {
-    PlanningError::Failed(error.into())
+impl From<StorageError> for PlanningError {
+    fn from(error: StorageError) -> Self {
+        Self::Failed(error.into())
+    }
 }

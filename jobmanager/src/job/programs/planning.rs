@@ -29,175 +29,76 @@ pub struct Planner<'a> {
     pub tenant: Tenant<'a>,
 }
 
-/// The graph of the program's first job. It comes from user code and is not validated.
-pub async fn plan(planner: Planner<'_>, program: v1::Program) -> Result<v1::JobGraph, Problem> {
-    let response = send(planner, "run the program's main()", |request| {
-        request.program = Some(program)
-    })
-    .await?;
-    Ok(response.graph.unwrap_or_default())
-}
+impl Planner<'_> {
+    /// One result for each table, of which there must be at least one.
+    pub async fn check_connections(
+        self,
+        tables: Vec<v1::TableUse>,
+    ) -> Result<Vec<v1::TableConnection>, Problem> {
+        let checked = self.send("check connections", |request| request.tables = tables);
+        Ok(checked.await?.connections)
+    }
 
-/// The bundle comes from user code, so it deserves no more trust than a client's.
-pub async fn inspect(
-    planner: Planner<'_>,
-    sources: v1::PythonSources,
-) -> Result<v1::PythonBundle, Problem> {
-    let response = send(planner, "inspect the Python functions", |request| {
-        request.python = Some(sources)
-    })
-    .await?;
-    Ok(response.python.unwrap_or_default())
-}
-
-/// Like a Python bundle, the answer comes from user code.
-pub async fn inspect_java(
-    planner: Planner<'_>,
-    question: v1::JavaQuestion,
-) -> Result<v1::JavaAnswer, Problem> {
-    let response = send(planner, "inspect the Java code", |request| {
-        request.java = Some(question)
-    })
-    .await?;
-    response.java.ok_or_else(|| {
-        Problem::new(
-            ErrorCode::Internal,
-            "the task manager has not described the Java code",
-        )
-    })
-}
-
-/// One result for each table, of which there must be at least one.
-pub async fn check_connections(
-    planner: Planner<'_>,
-    tables: Vec<v1::TableUse>,
-) -> Result<Vec<v1::TableConnection>, Problem> {
-    let response = send(planner, "check connections", |request| {
-        request.tables = tables
-    })
-    .await?;
-    Ok(response.connections)
-}
-
-pub async fn check_replay(
-    planner: Planner<'_>,
-    graph: v1::JobGraph,
-) -> Result<Vec<String>, Problem> {
-    let response = send(planner, "check a replay", |request| {
-        request.replay = Some(graph)
-    })
-    .await?;
-    Ok(response.retained)
-}
-
-pub async fn infer_table(
-    planner: Planner<'_>,
-    infer: v1::InferTableRequest,
-) -> Result<v1::InferTableResponse, Problem> {
-    let response = send(planner, "infer a table", |request| {
-        request.infer = Some(infer)
-    })
-    .await?;
-    Ok(response.inferred.unwrap_or_default())
-}
-
-pub async fn read_dead_letters(
-    planner: Planner<'_>,
-    read: v1::DeadLetterRead,
-) -> Result<v1::ReadDeadLettersResponse, Problem> {
-    let response = send(planner, "read dead letters", |request| {
-        request.dead_letters = Some(read)
-    })
-    .await?;
-    Ok(response.dead_letters.unwrap_or_default())
-}
-
-pub async fn run_tests(
-    planner: Planner<'_>,
-    tests: v1::PlannedTests,
-) -> Result<v1::TestScriptResponse, Problem> {
-    let response = send(planner, "run tests", |request| request.tests = Some(tests)).await?;
-    Ok(response.tested.unwrap_or_default())
-}
-
-/// `tests` has a comparison.
-pub async fn compare(
-    planner: Planner<'_>,
-    tests: v1::PlannedTests,
-) -> Result<v1::ApplicationDiff, Problem> {
-    let response = send(planner, "compare versions", |request| {
-        request.tests = Some(tests)
-    })
-    .await?;
-    let too_old = || {
-        Problem::new(
-            ErrorCode::FailedPrecondition,
-            "the task managers are too old to compare versions; upgrade them",
-        )
-    };
-    response.compared.ok_or_else(too_old)
-}
-
-async fn send(
-    planner: Planner<'_>,
-    task: &str,
-    fill: impl FnOnce(&mut v1::PlanProgramRequest),
-) -> Result<v1::PlanProgramResponse, Problem> {
-    let jobs = planner.jobs;
-    let mut request = v1::PlanProgramRequest {
-        cluster_id: jobs.env.cluster_id.clone(),
-        log_id: JobId::random().as_str().to_owned(),
-        profile: planner.tenant.profile.to_owned(),
-        timeout_ms: TIMEOUT.as_millis() as u64,
-        ..Default::default()
-    };
-    fill(&mut request);
-    let Tenant { owner, profile, .. } = planner.tenant;
-    jobs.planning_logs().follow(&request.log_id, owner, profile);
-    let mut tries = 0;
-    loop {
-        tries += 1;
-        let (address, _reservation) = planner.task_manager(task).await?;
-        tracing::info!(
-            target: weir_common::job_logs::ROUTINE,
-            application = planner.tenant.owner,
-            "asking {address} to {task}"
-        );
-        let mut client = jobs
-            .cluster
-            .task_managers
-            .client(&address, planner.tenant.profile)?;
-        let planned = client.plan_program(request.clone());
-        let status = match call("PlanProgram", TIMEOUT + TIMEOUT_MARGIN, planned).await {
-            Ok(response) => return Ok(response),
-            Err(status) => status,
+    /// `task` names the work in messages, and `fill` sets its field of the request. The response may come from user code, so it
+    /// deserves no more trust than a client's request.
+    pub async fn send(
+        self,
+        task: &str,
+        fill: impl FnOnce(&mut v1::PlanProgramRequest),
+    ) -> Result<v1::PlanProgramResponse, Problem> {
+        let jobs = self.jobs;
+        let mut request = v1::PlanProgramRequest {
+            cluster_id: jobs.env.cluster_id.clone(),
+            log_id: JobId::random().as_str().to_owned(),
+            profile: self.tenant.profile.to_owned(),
+            timeout_ms: TIMEOUT.as_millis() as u64,
+            ..Default::default()
         };
-        match status.code() {
-            // The answer of a release that does not know the request's field.
-            _ if status.message().ends_with("the request has no program") => {
-                return Err(Problem::new(
-                    ErrorCode::FailedPrecondition,
-                    format!("the task managers are too old to {task}; upgrade them"),
-                ));
-            }
-            Code::InvalidArgument | Code::FailedPrecondition => return Err(status.into()),
-            Code::Unavailable | Code::Unknown | Code::Cancelled if tries < TRIES => {
-                tokio::time::sleep(Retry::CALLS.delay(tries + 2)).await;
-            }
-            _ => {
-                return Err(Problem::new(
-                    ErrorCode::Conflict,
-                    format!(
-                        "task manager {address} failed to {task}: {}",
-                        status.message()
-                    ),
-                ));
+        fill(&mut request);
+        let Tenant { owner, profile, .. } = self.tenant;
+        jobs.planning_logs
+            .lock()
+            .follow(&request.log_id, owner, profile);
+        let mut tries = 0;
+        loop {
+            tries += 1;
+            let (address, _reservation) = self.task_manager(task).await?;
+            tracing::info!(
+                target: weir_common::job_logs::ROUTINE,
+                application = owner,
+                "asking {address} to {task}"
+            );
+            let mut client = jobs.cluster.task_managers.client(&address, profile)?;
+            let planned = client.plan_program(request.clone());
+            let status = match call("PlanProgram", TIMEOUT + TIMEOUT_MARGIN, planned).await {
+                Ok(response) => return Ok(response),
+                Err(status) => status,
+            };
+            match status.code() {
+                // The answer of a release that does not know the request's field.
+                _ if status.message().ends_with("the request has no program") => {
+                    return Err(Problem::new(
+                        ErrorCode::FailedPrecondition,
+                        format!("the task managers are too old to {task}; upgrade them"),
+                    ));
+                }
+                Code::InvalidArgument | Code::FailedPrecondition => return Err(status.into()),
+                Code::Unavailable | Code::Unknown | Code::Cancelled if tries < TRIES => {
+                    tokio::time::sleep(Retry::CALLS.delay(tries + 2)).await;
+                }
+                _ => {
+                    return Err(Problem::new(
+                        ErrorCode::Conflict,
+                        format!(
+                            "task manager {address} failed to {task}: {}",
+                            status.message()
+                        ),
+                    ));
+                }
             }
         }
     }
-}
 
-impl Planner<'_> {
     /// Planning takes no slot, so a full task manager will do. The reservation makes the
     /// provisioner start a task manager, and keeps it from stopping an idle one.
     async fn task_manager(&self, task: &str) -> Result<(String, Option<Reservation>), Problem> {

@@ -14,8 +14,7 @@ pub struct Cancelling {
 
 impl Cancelling {
     pub(super) fn enter(context: &mut Context) -> State {
-        let entry = command::set_state(&context.job_id, v1::JobState::Cancelling);
-        context.ask(Action::Record(v1::JobState::Cancelling, Box::new(entry)));
+        context.record_state(v1::JobState::Cancelling);
         context.waiting.clear();
         context.kept = Kept::default();
         State::Cancelling(Self { recorded: false })
@@ -37,7 +36,7 @@ impl Cancelling {
     fn end(self, context: &mut Context) -> State {
         context.ask(Action::ReleaseSlots);
         let entry = command::end(&context.job_id, v1::JobState::Canceled, "");
-        context.ask(Action::Record(v1::JobState::Canceled, Box::new(entry)));
+        context.record(v1::JobState::Canceled, entry);
         State::Cancelling(self)
     }
 
@@ -53,11 +52,7 @@ impl Cancelling {
             {
                 self.end(context)
             }
-            Input::Recorded(v1::JobState::Canceled, Ok(())) => {
-                context.ask(Action::Clean);
-                context.ask(Action::Done);
-                State::Ended
-            }
+            Input::Recorded(v1::JobState::Canceled, Ok(())) => context.end(),
             Input::Recorded(_, Err(_)) => context.reload(),
             _ => State::Cancelling(self),
         }

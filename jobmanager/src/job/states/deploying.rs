@@ -48,15 +48,14 @@ impl Deploying {
         let missing: Vec<_> = missing.map(|(subtask, _)| *subtask).collect();
         let suspects = context.task_managers_of(&missing);
         context.report_suspects(&suspects, 1);
-        Failure {
-            reason: format!(
+        Failure::new(
+            format!(
                 "{} subtasks did not start within {} s",
                 missing.len(),
                 TIMEOUT_MS / 1000
             ),
-            fatal: false,
-            hit: Hit::Everything,
-        }
+            Hit::Everything,
+        )
     }
 
     pub(super) fn on(mut self, context: &mut Context, input: Input) -> State {

@@ -15,7 +15,7 @@ pub struct Failed {
 impl Failed {
     pub(super) fn enter(context: &mut Context, reason: String) -> State {
         let entry = command::end(&context.job_id, v1::JobState::Failed, &reason);
-        context.ask(Action::Record(v1::JobState::Failed, Box::new(entry)));
+        context.record(v1::JobState::Failed, entry);
         context.waiting.clear();
         context.kept = Kept::default();
         State::Failed(Self { recorded: false })
@@ -42,7 +42,5 @@ impl Failed {
 
 fn end(context: &mut Context) -> State {
     context.ask(Action::ReleaseSlots);
-    context.ask(Action::Clean);
-    context.ask(Action::Done);
-    State::Ended
+    context.end()
 }

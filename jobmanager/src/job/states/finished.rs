@@ -26,33 +26,23 @@ pub struct Finished {
 }
 
 impl Finished {
-    pub(super) fn enter(context: &mut Context, savepoint: Option<String>, settled: bool) -> State {
-        let reached_end = savepoint.is_none();
-        State::Finished(Self::begin(context, savepoint, settled, reached_end))
-    }
-
-    pub(super) fn drained(context: &mut Context, savepoint: String) -> State {
-        State::Finished(Self {
-            is_drained: true,
-            ..Self::begin(context, Some(savepoint), true, true)
-        })
-    }
-
-    fn begin(
+    /// `is_drained`: the data has ended before the savepoint.
+    pub(super) fn enter(
         context: &mut Context,
         savepoint: Option<String>,
         settled: bool,
-        reached_end: bool,
-    ) -> Self {
+        is_drained: bool,
+    ) -> State {
         context.waiting.clear();
         context.ask(Action::Finish);
-        Self {
+        let reached_end = is_drained || savepoint.is_none();
+        State::Finished(Self {
             savepoint,
             // At the end of their input, Flink's output formats still write in close() and finalizeGlobal().
             settled: settled && !(reached_end && context.capabilities().commits_at_end_of_input),
-            is_drained: false,
+            is_drained,
             cancelled_ms: None,
-        }
+        })
     }
 
     fn is_overdue(&self, now_ms: i64) -> bool {
@@ -93,7 +83,7 @@ impl Finished {
             Input::Finished(attempt, ended) if attempt == context.attempt => {
                 let subtasks = subtasks_info(context, ended.unwrap_or_default());
                 let entry = command::finished(&context.job_id, subtasks);
-                context.ask(Action::Record(v1::JobState::Finished, Box::new(entry)));
+                context.record(v1::JobState::Finished, entry);
                 State::Finished(Self {
                     settled: true,
                     ..self
@@ -104,9 +94,7 @@ impl Finished {
                     context.ask(Action::Answer(Output::Stopped(Ok(path))));
                 }
                 context.ask(Action::ReleaseSlots);
-                context.ask(Action::Clean);
-                context.ask(Action::Done);
-                State::Ended
+                context.end()
             }
             Input::Recorded(v1::JobState::Finished, Err(_)) => context.reload(),
             _ => State::Finished(self),

@@ -1,7 +1,7 @@
 //! One file a state. A state takes an input and gives the state that follows; what it wants done it asks the context for.
 
 mod cancelling;
-mod created;
+
 mod deploying;
 mod failed;
 mod finished;
@@ -19,6 +19,7 @@ use weir_connectors_api::OVERWRITE_OPTION;
 use weir_job::hosted::is_batch;
 use weir_job::rescale::{Rescale, is_same};
 use weir_proto::v1;
+use weir_proto::v1::meta_command::Command;
 
 use super::execution::{Execution, Failure};
 use super::kept::{Hit, Kept};
@@ -26,6 +27,7 @@ use super::{Action, Context, Input, Output};
 use crate::checkpoint::coordinator::{Coordinator, Ticket};
 use crate::checkpoint::fall_back::allows_fallback;
 use crate::job::restart_policy::Decision;
+use crate::raft::meta::command;
 
 const NO_SNAPSHOTS_IN_BATCH: &str = "a job in BATCH mode has no checkpoints or savepoints, so it can only run to its end or be cancelled";
 
@@ -87,13 +89,31 @@ impl Context {
         self.ask(Action::Reload);
         State::Ended
     }
+
+    /// Ends a job that has released its slots, and whose end the log has.
+    fn end(&mut self) -> State {
+        self.ask(Action::Clean);
+        self.ask(Action::Done);
+        State::Ended
+    }
+
+    fn record(&mut self, state: v1::JobState, entry: Command) {
+        self.ask(Action::Record(state, Box::new(entry)));
+    }
+
+    /// Records a change of state without an error.
+    fn record_state(&mut self, state: v1::JobState) {
+        self.record(state, command::set_state(&self.job_id, state));
+    }
 }
 
 impl State {
     /// The state in which a leader takes the job over.
     pub fn open(context: &mut Context, record: &v1::JobRecord) -> Self {
         match record.state() {
-            v1::JobState::Created | v1::JobState::Unspecified => created::open(context),
+            v1::JobState::Created | v1::JobState::Unspecified => {
+                scheduling::Scheduling::enter(context)
+            }
             v1::JobState::Scheduling | v1::JobState::Running | v1::JobState::Stopping => {
                 reattaching::Reattaching::enter(context, record)
             }
@@ -151,21 +171,17 @@ impl State {
         cancelling::Cancelling::enter(context)
     }
 
-    fn savepoint(mut self, context: &mut Context, ticket: Ticket, base: String) -> Self {
-        if is_batch(&context.graph) {
-            let refusal = Err(NO_SNAPSHOTS_IN_BATCH.to_owned());
-            context.ask(Action::Answer(Output::Savepoint(ticket, refusal)));
-            return self;
-        }
-        if let Self::Running(state) = self {
-            return state.savepoint(context, ticket, base);
-        }
-        let refusal = format!("the job is {}; try again when it is running", self.name());
+    fn savepoint(self, context: &mut Context, ticket: Ticket, base: String) -> Self {
+        let refusal = match self {
+            _ if is_batch(&context.graph) => NO_SNAPSHOTS_IN_BATCH.to_owned(),
+            Self::Running(state) => return state.savepoint(context, ticket, base),
+            _ => self.not_running(),
+        };
         context.ask(Action::Answer(Output::Savepoint(ticket, Err(refusal))));
-        self.keep()
+        self
     }
 
-    fn rescale(mut self, context: &mut Context, rescale: Rescale) -> Self {
+    fn rescale(self, context: &mut Context, rescale: Rescale) -> Self {
         // The graph may be another one than that which the request was checked with.
         let is_so = match rescale.applied(&context.graph) {
             Ok(wanted) => is_same(&wanted, &context.graph),
@@ -174,29 +190,22 @@ impl State {
                 return self;
             }
         };
-        let busy = match &self {
-            Self::Running(state) => state.busy(),
+        let wanted = match &self {
+            Self::Running(state) => state.wanted(),
+            Self::HandingOver(state) => state.wanted.as_ref(),
+            Self::Suspending(state) => state.wanted.as_ref(),
             _ => None,
         };
-        let refusal = match self {
-            // A repeated request waits for the first one's end.
-            Self::Running(state) if state.wanted() == Some(&rescale) => {
-                return Self::Running(state);
-            }
-            Self::HandingOver(state) if state.wanted.as_ref() == Some(&rescale) => {
-                return Self::HandingOver(state);
-            }
-            Self::Suspending(state) if state.wanted.as_ref() == Some(&rescale) => {
-                return Self::Suspending(state);
-            }
-            Self::Running(state) if is_so && state.wanted().is_none() => {
-                context.ask(Action::Answer(Output::RescaleAnswered(Ok(()))));
-                return Self::Running(state);
-            }
-            _ if is_batch(&context.graph) => NO_SNAPSHOTS_IN_BATCH.to_owned(),
-            Self::Running(state) if busy.is_none() => {
-                return state.rescale(context, rescale);
-            }
+        // A repeated request waits for the first one's end.
+        if wanted == Some(&rescale) {
+            return self;
+        }
+        let is_done = is_so && wanted.is_none();
+        let answer = match self {
+            Self::Running(_) if is_done => Ok(()),
+            _ if is_batch(&context.graph) => Err(NO_SNAPSHOTS_IN_BATCH.to_owned()),
+            Self::Running(ref state) if let Some(busy) = state.busy() => Err(busy),
+            Self::Running(state) => return state.rescale(context, rescale),
             // So does one that comes when the log has the new parallelism.
             Self::Reattaching(_)
             | Self::Restarting(_)
@@ -207,46 +216,28 @@ impl State {
                 context.rescaling = true;
                 return self;
             }
-            _ => match busy {
-                Some(busy) => busy,
-                None => format!("the job is {}; try again when it is running", self.name()),
-            },
+            _ => Err(self.not_running()),
         };
-        context.ask(Action::Answer(Output::RescaleAnswered(Err(refusal))));
-        self.keep()
+        context.ask(Action::Answer(Output::RescaleAnswered(answer)));
+        self
     }
 
-    fn stop(mut self, context: &mut Context, stop: super::action::Stop) -> Self {
-        if is_batch(&context.graph) {
-            let refusal = NO_SNAPSHOTS_IN_BATCH.to_owned();
-            context.ask(Action::Answer(Output::StopRefused(refusal)));
-            return self;
-        }
-        if stop.drain
-            && let Err(refusal) = check_drainable(&context.graph)
-        {
-            context.ask(Action::Answer(Output::StopRefused(refusal.to_string())));
-            return self;
-        }
-        if let Self::Running(state) = self {
-            if let Some(busy) = state.busy() {
-                context.ask(Action::Answer(Output::StopRefused(busy)));
-                return Self::Running(state);
-            }
-            return stopping::Stopping::enter(context, state, stop);
-        }
-        // A repeated request waits for the first one's end.
-        let repeated =
-            matches!(&self, Self::Stopping(state) if state.stop.request_id == stop.request_id);
-        if !repeated {
-            let refusal = format!("the job is {}; try again when it is running", self.name());
-            context.ask(Action::Answer(Output::StopRefused(refusal)));
-        }
-        self.keep()
+    fn stop(self, context: &mut Context, stop: super::action::Stop) -> Self {
+        let refusal = match self {
+            _ if is_batch(&context.graph) => NO_SNAPSHOTS_IN_BATCH.to_owned(),
+            _ if stop.drain && check_drainable(&context.graph).is_err() => BatchDrain.to_string(),
+            Self::Running(ref state) if let Some(busy) = state.busy() => busy,
+            Self::Running(state) => return stopping::Stopping::enter(context, state, stop),
+            // A repeated request waits for the first one's end.
+            Self::Stopping(ref state) if state.stop.request_id == stop.request_id => return self,
+            _ => self.not_running(),
+        };
+        context.ask(Action::Answer(Output::StopRefused(refusal)));
+        self
     }
 
-    fn keep(&mut self) -> Self {
-        std::mem::replace(self, Self::Ended)
+    fn not_running(&self) -> String {
+        format!("the job is {}; try again when it is running", self.name())
     }
 
     /// As users see it.

@@ -16,7 +16,6 @@ use crate::checkpoint::coordinator::Request;
 use crate::checkpoint::takeover::announcements;
 use crate::job::action::Stop;
 use crate::job::execution::SILENT_HEARTBEATS;
-use crate::raft::meta::command;
 
 /// See the file's head.
 #[derive(Debug)]
@@ -85,15 +84,14 @@ impl Reattaching {
         }
         let missing = self.execution.missing();
         let result = match input {
-            Input::Tick if context.now_ms >= self.deadline_ms => Err(Failure {
-                reason: format!(
+            Input::Tick if context.now_ms >= self.deadline_ms => Err(Failure::new(
+                format!(
                     "timed out waiting for {} of {} subtasks after a leader change",
                     missing,
                     self.execution.states.len()
                 ),
-                fatal: false,
-                hit: Hit::Everything,
-            }),
+                Hit::Everything,
+            )),
             input => self.execution.on(context, input, patience),
         };
         match result {
@@ -129,8 +127,7 @@ impl Reattaching {
             context.ask(Action::Checkpoint(request));
         }
         if self.recorded == v1::JobState::Scheduling {
-            let running = command::set_state(&context.job_id, v1::JobState::Running);
-            context.ask(Action::Record(v1::JobState::Running, Box::new(running)));
+            context.record_state(v1::JobState::Running);
         }
         let running = Running::resume(context, self.execution);
         if self.recorded == v1::JobState::Stopping {

@@ -28,7 +28,7 @@ pub struct Restarting {
 impl Restarting {
     pub(super) fn enter(context: &mut Context, failure: Failure, delays: Delays) -> State {
         let entry = command::restarting(&context.job_id, &failure.reason);
-        context.ask(Action::Record(v1::JobState::Restarting, Box::new(entry)));
+        context.record(v1::JobState::Restarting, entry);
         context.waiting.clear();
         let after = |delay: Duration| {
             context.now_ms + i64::try_from(delay.as_millis()).unwrap_or(i64::MAX / 4)
@@ -53,8 +53,7 @@ impl Restarting {
     /// The next attempt follows at once, from the newest checkpoint, and it does not count as a restart.
     pub(super) fn relocate(context: &mut Context) -> State {
         context.waiting.clear();
-        let entry = command::set_state(&context.job_id, v1::JobState::Restarting);
-        context.ask(Action::Record(v1::JobState::Restarting, Box::new(entry)));
+        context.record_state(v1::JobState::Restarting);
         State::Restarting(Self::at_once(context))
     }
 
@@ -72,7 +71,7 @@ impl Restarting {
         entry: Command,
         graph: Arc<v1::JobGraph>,
     ) -> State {
-        context.ask(Action::Record(v1::JobState::Restarting, Box::new(entry)));
+        context.record(v1::JobState::Restarting, entry);
         State::Restarting(Self {
             graph: Some(graph),
             ..Self::at_once(context)

@@ -65,8 +65,7 @@ pub(super) enum Course {
 impl Running {
     /// All subtasks run, for the first time in this attempt.
     pub(super) fn enter(context: &mut Context, execution: Execution) -> State {
-        let running = command::set_state(&context.job_id, v1::JobState::Running);
-        context.ask(Action::Record(v1::JobState::Running, Box::new(running)));
+        context.record_state(v1::JobState::Running);
         // What has run on may have missed the last words about the checkpoints of the attempt before.
         for request in std::mem::take(&mut context.kept).announcements {
             context.ask(Action::Checkpoint(request));
@@ -267,11 +266,8 @@ impl Running {
         if self.completed_round == 0 || round != self.completed_round + 1 {
             return State::Running(self);
         }
-        give_up_snapshots(
-            context,
-            self.coordinator,
-            "the replay begins its next round",
-        );
+        let why = "the replay begins its next round";
+        give_up_snapshots(context, self.coordinator, why);
         let entry = command::begin_round(&context.job_id, context.attempt, &graph);
         Restarting::with_graph(context, entry, graph)
     }
@@ -290,7 +286,7 @@ impl Running {
         if !context.takes_final_checkpoint() {
             context.answer_rescale(Err("the job has finished".to_owned()));
             give_up_snapshots(context, self.coordinator, "the job has finished");
-            return Finished::enter(context, None, false);
+            return Finished::enter(context, None, false, false);
         }
         self.coordinate(context, Event::Wanted(Purpose::Final))
     }
@@ -330,7 +326,7 @@ impl Running {
         let wanted = match self.next {
             Some(Change::Parallelism(wanted)) => Some(wanted),
             Some(Change::Place | Change::Slots) => None,
-            None => return Finished::enter(context, None, true),
+            None => return Finished::enter(context, None, true, false),
         };
         // Nothing waits for the output of a replay.
         if context.graph.replay.is_some() {

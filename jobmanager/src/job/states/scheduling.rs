@@ -8,7 +8,7 @@ use super::{Action, Context, Failure, Hit, Input, Kept, State, fail_beside};
 use crate::checkpoint::storage::Restore;
 use crate::cluster::members::Wanted;
 use crate::cluster::scheduler::place::Shortage;
-use crate::job::adaptive::milliseconds;
+use crate::environment::signed_ms;
 
 /// Times that the log may refuse the attempt because a checkpoint completed meanwhile.
 const REFUSALS_MAX: u32 = 5;
@@ -48,7 +48,7 @@ impl Scheduling {
     fn wanted(&self, context: &Context) -> Wanted {
         let wanted = context.slots_wanted();
         let wait_ms = context.graph.adaptive.map_or(0, |scheduler| {
-            milliseconds(scheduler.submission_stabilization_ms)
+            signed_ms(scheduler.submission_stabilization_ms)
         });
         let waited = |since_ms: i64| context.now_ms - since_ms >= wait_ms;
         if context.knows_all_task_managers() && self.enough_since_ms.is_some_and(waited) {

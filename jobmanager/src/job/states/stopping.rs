@@ -9,7 +9,7 @@ use weir_proto::v1;
 use super::finished::Finished;
 use super::running::{Course, Running, carry_out};
 use super::{
-    Action, Context, Execution, Failure, Hit, Input, State, fail, fail_after_drain, fail_at_end,
+    Context, Execution, Failure, Hit, Input, State, fail, fail_after_drain, fail_at_end,
     give_up_snapshots, stop_failed,
 };
 use crate::checkpoint::coordinator::{Coordinator, Event, Purpose};
@@ -35,7 +35,7 @@ pub struct Stopping {
 impl Stopping {
     pub(super) fn enter(context: &mut Context, running: Running, stop: Stop) -> State {
         let entry = command::stopping(&context.job_id, &stop.base, &stop.request_id, stop.drain);
-        context.ask(Action::Record(v1::JobState::Stopping, Box::new(entry)));
+        context.record(v1::JobState::Stopping, entry);
         State::Stopping(Self::from(running, stop))
     }
 
@@ -117,16 +117,13 @@ impl Stopping {
         }
         let path = path.clone();
         give_up_snapshots(context, self.coordinator, "the job has stopped");
-        if self.stop.drain {
-            return Finished::drained(context, path);
-        }
-        Finished::enter(context, Some(path), true)
+        Finished::enter(context, Some(path), true, self.stop.drain)
     }
 
     fn failed(self, context: &mut Context, failure: Failure) -> State {
         if let Some((path, _)) = self.settled {
             // Everything up to the savepoint is committed and nothing comes behind it: the failure changes nothing.
-            return Finished::enter(context, Some(path), true);
+            return Finished::enter(context, Some(path), true, false);
         }
         give_up_snapshots(context, self.coordinator, &failure.reason);
         if self.may_be_drained {

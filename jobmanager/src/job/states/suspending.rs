@@ -11,7 +11,7 @@ use weir_proto::v1;
 
 use super::restarting::Restarting;
 use super::running::{Course, carry_out};
-use super::{Action, Context, Execution, Failure, Input, State, fail, give_up_snapshots};
+use super::{Context, Execution, Failure, Input, State, fail, give_up_snapshots};
 use crate::checkpoint::coordinator::{Coordinator, Event, Purpose, Settings};
 use crate::job::execution::{SILENT_HEARTBEATS, subtasks_of};
 use crate::raft::meta::command;
@@ -48,7 +48,7 @@ impl Suspending {
             Some(rescale) => command::rescale(&context.job_id, context.attempt, rescale),
             None => command::set_state(&context.job_id, v1::JobState::Restarting),
         };
-        context.ask(Action::Record(v1::JobState::Restarting, Box::new(entry)));
+        context.record(v1::JobState::Restarting, entry);
         coordinator.stop_periodic();
         State::Suspending(Self {
             execution,

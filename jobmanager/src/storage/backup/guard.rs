@@ -74,11 +74,13 @@ impl Backups {
         self.ownership(directory) == Ownership::Held
     }
 
+    /// The time since the storage last confirmed that this cluster owns the directory.
     pub fn unconfirmed_for(&self, directory: &str) -> Duration {
         let known = self.directories.lock().get(directory).cloned();
         known.map_or(Duration::MAX, |known| known.unconfirmed_for())
     }
 
+    /// Describes the cluster that has taken a directory from this one.
     pub fn taken_by(&self, directory: &str) -> Option<String> {
         match self.ownership(directory) {
             Ownership::TakenBy(owner) => Some(owner),
@@ -94,12 +96,8 @@ impl Backups {
     }
 
     fn directory(&self, directory: &str) -> Arc<Directory> {
-        Arc::clone(
-            self.directories
-                .lock()
-                .entry(directory.to_owned())
-                .or_default(),
-        )
+        let mut directories = self.directories.lock();
+        Arc::clone(directories.entry(directory.to_owned()).or_default())
     }
 }
 
@@ -124,11 +122,7 @@ pub(super) fn signed(storage: &Storage, state: &MetaState) -> Result<v1::Backup,
 
 /// Waits until this leader has entered the log's history.
 pub async fn wait_for_tenure(storage: &Storage) -> Result<(), BackupError> {
-    if storage.term.wait_for_tenure().await {
-        Ok(())
-    } else {
-        Err(BackupError::Contended)
-    }
+    (storage.term.wait_for_tenure().await).ok_or(BackupError::Contended)
 }
 
 /// On success, the backup has at least the state that the log had before the call. A directory without a backup is adopted,

@@ -16,7 +16,7 @@ mod tombstone;
 use std::sync::Arc;
 
 pub use error::BackupError;
-pub(super) use guard::Backups;
+pub use guard::Backups;
 
 use crate::storage::Storage;
 

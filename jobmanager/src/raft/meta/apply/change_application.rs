@@ -5,14 +5,14 @@ use std::sync::Arc;
 use weir_application::reconcile::change;
 use weir_proto::v1;
 
-use super::{MetaState, Outcome, Refusal, submit_jobs};
+use super::{MetaState, Outcome, Refusal, jobs};
 use crate::raft::meta::view::has_ended;
 
 pub(super) fn apply(
     state: &mut MetaState,
     command: &v1::ChangeApplicationCommand,
     now_ms: i64,
-) -> Result<Outcome, Refusal> {
+) -> Result<(), Refusal> {
     let Some(change) = &command.change else {
         return Err(Refusal("the entry has no change".to_owned()));
     };
@@ -43,7 +43,7 @@ pub(super) fn apply(
             pinned: true,
             first_checkpoint_delay_ms: command.first_checkpoint_delay_ms,
             preferred_slots: last_job.map_or_else(Vec::new, |job| job.preferred_slots.clone()),
-            ..submit_jobs::record_of(state, new, now_ms)
+            ..jobs::record_of(state, new, now_ms)
         };
         state.jobs.insert(new.job_id.clone(), Arc::new(record));
     }
@@ -56,7 +56,7 @@ pub(super) fn apply(
         let name = remainder.name.clone();
         state.applications.insert(name, Arc::new(remainder.clone()));
     }
-    Ok(Outcome::Done)
+    Ok(())
 }
 
 /// Marks the checkpoints of ended jobs for deletion, unless the record refers to them.
@@ -80,7 +80,7 @@ fn release_jobs(state: &mut MetaState, name: &str, record: Option<&v1::Applicati
 mod tests {
     use weir_proto::v1::meta_command::Command;
 
-    use super::super::end_job::REMEMBERED;
+    use super::super::jobs::REMEMBERED;
     use super::*;
     use crate::raft::meta::command;
 

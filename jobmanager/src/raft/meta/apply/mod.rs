@@ -1,18 +1,9 @@
-//! One file a command. Each is a function of the state, the command and the time in it.
+//! Applies the commands. Each is a function of the state, the command and the time in it.
 
-mod begin_checkpoint;
-mod begin_round;
 mod change_application;
-mod complete_checkpoint;
-mod end_job;
-mod job_cleaned;
-mod raise_cluster_version;
+mod checkpoints;
+mod jobs;
 mod recover;
-mod rescale_job;
-mod savepoint_deleted;
-mod set_job_state;
-mod start_attempt;
-mod submit_jobs;
 
 use std::sync::Arc;
 
@@ -32,40 +23,41 @@ impl MetaState {
             tenure.commands += 1;
         }
         match &command.command {
-            Some(Command::SubmitJobs(c)) => submit_jobs::apply(self, c, now_ms),
-            Some(Command::StartAttempt(c)) => start_attempt::apply(self, c),
-            Some(Command::SetJobState(c)) => set_job_state::apply(self, c, now_ms),
-            Some(Command::BeginCheckpoint(c)) => begin_checkpoint::apply(self, c),
-            Some(Command::CompleteCheckpoint(c)) => complete_checkpoint::apply(self, c),
-            Some(Command::EndJob(c)) => end_job::apply(self, c, now_ms),
-            Some(Command::JobCleaned(c)) => job_cleaned::apply(self, c),
-            Some(Command::BeginRound(c)) => begin_round::apply(self, c),
-            Some(Command::RescaleJob(c)) => rescale_job::apply(self, c),
-            Some(Command::SavepointDeleted(c)) => savepoint_deleted::apply(self, c),
-            Some(Command::RaiseClusterVersion(c)) => raise_cluster_version::apply(self, c),
-            Some(Command::ChangeApplication(c)) => change_application::apply(self, c, now_ms),
-            Some(Command::BeginTenure(c)) => Ok(super::tenure::begin(&mut self.cluster, c)),
-            Some(Command::Recover(c)) => recover::apply(self, c, now_ms),
+            Some(Command::SubmitJobs(c)) => return jobs::submit_jobs(self, c, now_ms),
+            Some(Command::StartAttempt(c)) => jobs::start_attempt(self, c)?,
+            Some(Command::SetJobState(c)) => jobs::set_job_state(self, c, now_ms)?,
+            Some(Command::RescaleJob(c)) => jobs::rescale_job(self, c)?,
+            Some(Command::BeginRound(c)) => jobs::begin_round(self, c)?,
+            Some(Command::EndJob(c)) => jobs::end_job(self, c, now_ms)?,
+            Some(Command::BeginCheckpoint(c)) => return checkpoints::begin_checkpoint(self, c),
+            Some(Command::CompleteCheckpoint(c)) => checkpoints::complete_checkpoint(self, c)?,
+            Some(Command::JobCleaned(c)) => checkpoints::job_cleaned(self, c),
+            Some(Command::SavepointDeleted(c)) => checkpoints::savepoint_deleted(self, c),
+            Some(Command::RaiseClusterVersion(c)) => {
+                self.cluster_version = self.cluster_version.max(c.version)
+            }
+            Some(Command::ChangeApplication(c)) => change_application::apply(self, c, now_ms)?,
+            Some(Command::BeginTenure(c)) => return Ok(super::tenure::begin(&mut self.cluster, c)),
+            Some(Command::Recover(c)) => recover::apply(self, c, now_ms)?,
             Some(Command::UpdateCatalog(c)) => {
                 super::catalog::apply(Arc::make_mut(&mut self.catalog), c)
-                    .map(|()| Outcome::Done)
-                    .map_err(|error| Refusal(error.to_string()))
+                    .map_err(|error| Refusal(error.to_string()))?
             }
             // `read_entry` keeps such entries away from here.
-            None => Err(Refusal("the entry has no command".to_owned())),
+            None => return Err(Refusal("the entry has no command".to_owned())),
         }
+        Ok(Outcome::Done)
     }
-}
 
-/// Refuses a command of any attempt but the current one.
-fn check_attempt(job: &v1::JobRecord, attempt: u64) -> Result<(), Refusal> {
-    if job.attempt == attempt {
-        return Ok(());
+    /// Like [`Self::active`], and refuses a command of any attempt but the current one.
+    fn attempt(&mut self, job_id: &str, attempt: u64) -> Result<&mut v1::JobRecord, Refusal> {
+        let job = self.active(job_id)?;
+        if job.attempt != attempt {
+            let refusal = format!("job {job_id} is at attempt {}, not {attempt}", job.attempt);
+            return Err(Refusal(refusal));
+        }
+        Ok(job)
     }
-    Err(Refusal(format!(
-        "job {} is at attempt {}, not {attempt}",
-        job.job_id, job.attempt
-    )))
 }
 
 #[cfg(test)]

@@ -5,14 +5,14 @@ use std::sync::Arc;
 use weir_application::reconcile::RecordExt as _;
 use weir_proto::v1;
 
-use super::{MetaState, Outcome, Refusal};
+use super::{MetaState, Refusal};
 use crate::raft::meta::view::has_ended;
 
 pub(super) fn apply(
     state: &mut MetaState,
     command: &v1::RecoverCommand,
     now_ms: i64,
-) -> Result<Outcome, Refusal> {
+) -> Result<(), Refusal> {
     if let Some(backup) = &command.application {
         add(state, backup, now_ms)?;
     }
@@ -20,7 +20,7 @@ pub(super) fn apply(
     {
         state.cluster.predecessors.push(command.predecessor.clone());
     }
-    Ok(Outcome::Done)
+    Ok(())
 }
 
 fn add(state: &mut MetaState, backup: &v1::ApplicationBackup, now_ms: i64) -> Result<(), Refusal> {

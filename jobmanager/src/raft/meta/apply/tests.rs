@@ -203,7 +203,7 @@ fn cancelling_is_not_taken_back_and_no_checkpoint_follows() {
 #[test]
 fn old_ended_jobs_are_forgotten_but_not_before_they_are_cleaned() {
     let mut state = MetaState::default();
-    for n in 0..end_job::REMEMBERED + 5 {
+    for n in 0..jobs::REMEMBERED + 5 {
         let id = format!("{n:032}");
         submit(&mut state, &id, &id, 1);
         apply(&mut state, command::end(&id, v1::JobState::Finished, "")).unwrap();
@@ -217,7 +217,7 @@ fn old_ended_jobs_are_forgotten_but_not_before_they_are_cleaned() {
         "not cleaned yet"
     );
     assert!(state.job(&format!("{:032}", 1)).is_none());
-    assert!(state.jobs().count() <= end_job::REMEMBERED + 2);
+    assert!(state.jobs().count() <= jobs::REMEMBERED + 2);
 }
 
 #[test]
@@ -225,7 +225,7 @@ fn ended_jobs_are_forgotten_in_log_order_when_the_clock_goes_back() {
     let mut state = MetaState::default();
     state.apply(&command::raise_version(2)).unwrap();
     let id = |n: usize| format!("{n:032}");
-    let last = end_job::REMEMBERED + 1;
+    let last = jobs::REMEMBERED + 1;
     for n in 0..=last {
         submit(&mut state, &id(n), &id(n), 1);
         let end = command::end(&id(n), v1::JobState::Failed, "");

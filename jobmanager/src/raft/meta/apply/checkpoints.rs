@@ -1,18 +1,32 @@
-//! CompleteCheckpoint: a new restore point; those beyond the retained number are forgotten.
+//! The commands about a job's checkpoints and savepoints.
+
+use std::sync::Arc;
 
 use weir_proto::v1;
 
-use super::{MetaState, Outcome, Refusal, check_attempt};
+use super::{MetaState, Outcome, Refusal};
+use crate::raft::meta::view::{newest_checkpoint_id, retained_checkpoints};
 
 /// Savepoints that are listed.
 const LISTED_SAVEPOINTS: usize = 20;
 
-pub(super) fn apply(
+/// Allocates an id.
+pub(super) fn begin_checkpoint(
+    state: &mut MetaState,
+    command: &v1::BeginCheckpointCommand,
+) -> Result<Outcome, Refusal> {
+    let job = state.attempt(&command.job_id, command.attempt)?;
+    let id = job.next_checkpoint_id;
+    job.next_checkpoint_id += 1;
+    Ok(Outcome::CheckpointId(id))
+}
+
+/// A new restore point; those beyond the retained number are forgotten.
+pub(super) fn complete_checkpoint(
     state: &mut MetaState,
     command: &v1::CompleteCheckpointCommand,
-) -> Result<Outcome, Refusal> {
-    let job = state.active(&command.job_id)?;
-    check_attempt(job, command.attempt)?;
+) -> Result<(), Refusal> {
+    let job = state.attempt(&command.job_id, command.attempt)?;
     // Sinks are told then which snapshot is the last one, and give up for good what it does not hold.
     if job.state() == v1::JobState::Cancelling {
         return Err(Refusal(format!("job {} is being cancelled", job.job_id)));
@@ -20,7 +34,7 @@ pub(super) fn apply(
     let Some(checkpoint) = &command.checkpoint else {
         return Err(Refusal("a checkpoint without content".to_owned()));
     };
-    let newest = super::super::view::newest_checkpoint_id(job);
+    let newest = newest_checkpoint_id(job);
     if checkpoint.checkpoint_id <= newest {
         return Err(Refusal(format!(
             "checkpoint {} of job {} is not newer than {newest}",
@@ -28,7 +42,7 @@ pub(super) fn apply(
         )));
     }
     job.checkpoints.push(checkpoint.clone());
-    let retained = super::super::view::retained_checkpoints(job.graph.as_ref());
+    let retained = retained_checkpoints(job.graph.as_ref());
     forget_older(&mut job.checkpoints, false, retained as usize);
     forget_older(&mut job.checkpoints, true, LISTED_SAVEPOINTS);
     let own = job.checkpoints.iter().filter(|c| !c.savepoint).count();
@@ -36,7 +50,7 @@ pub(super) fn apply(
     if claimed && own >= retained as usize {
         job.subsumed_savepoint = std::mem::take(&mut job.from_savepoint);
     }
-    Ok(Outcome::Done)
+    Ok(())
 }
 
 fn forget_older(checkpoints: &mut Vec<v1::CheckpointInfo>, savepoints: bool, keep: usize) {
@@ -48,4 +62,22 @@ fn forget_older(checkpoints: &mut Vec<v1::CheckpointInfo>, savepoints: bool, kee
         surplus -= usize::from(forgotten);
         !forgotten
     });
+}
+
+/// The checkpoint files of an ended job are deleted.
+pub(super) fn job_cleaned(state: &mut MetaState, command: &v1::JobCleanedCommand) {
+    if let Some(job) = state.jobs.get_mut(&command.job_id) {
+        let job = Arc::make_mut(job);
+        job.cleaning = false;
+        job.checkpoints.retain(|checkpoint| checkpoint.savepoint);
+    }
+}
+
+/// What a job had claimed is gone. Who puts another snapshot at the same path is not to lose it at the next leader change.
+pub(super) fn savepoint_deleted(state: &mut MetaState, command: &v1::SavepointDeletedCommand) {
+    if let Some(job) = state.jobs.get_mut(&command.job_id)
+        && job.subsumed_savepoint == command.path
+    {
+        Arc::make_mut(job).subsumed_savepoint.clear();
+    }
 }
