@@ -16,20 +16,13 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// A call that stayed open for longer than this says nothing about the next one.
 const CALM: Duration = Duration::from_secs(10);
 
-/// What is known of a process whose call has ended.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Fate {
-    Dead,
-    Unknown,
-}
-
 /// Until the task manager is dead, or unknown to this leader for another reason.
 pub async fn watch(cluster: Arc<Cluster>, id: String, address: String, profile: String) {
     let mut failures = 0;
     while cluster.members.lock().knows(&id) {
         let opened = tokio::time::Instant::now();
         let refusal = stay_open(&cluster, &id, &address, &profile).await;
-        if fate(refusal.as_ref(), &address).await == Fate::Dead {
+        if is_dead(refusal.as_ref(), &address).await {
             cluster.dead(&id, &address);
             return;
         }
@@ -72,15 +65,10 @@ async fn stay_open(cluster: &Cluster, id: &str, address: &str, profile: &str) ->
     }
 }
 
-async fn fate(refusal: Option<&Status>, address: &str) -> Fate {
-    if refusal.map(Status::code) == Some(Code::FailedPrecondition) {
-        // Another process has its address.
-        return Fate::Dead;
-    }
-    match refuses_connections(address).await {
-        true => Fate::Dead,
-        false => Fate::Unknown,
-    }
+/// Of a process whose call has ended.
+async fn is_dead(refusal: Option<&Status>, address: &str) -> bool {
+    let is_replaced = refusal.map(Status::code) == Some(Code::FailedPrecondition);
+    is_replaced || refuses_connections(address).await
 }
 
 /// Whether no process listens at a task manager's address any more.
@@ -99,11 +87,11 @@ mod tests {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let ended = Status::unavailable("the connection was reset");
-        assert_eq!(fate(Some(&ended), &address).await, Fate::Unknown);
-        assert_eq!(fate(None, &address).await, Fate::Unknown);
+        assert!(!is_dead(Some(&ended), &address).await);
+        assert!(!is_dead(None, &address).await);
         let other = Status::failed_precondition("this is task manager b");
-        assert_eq!(fate(Some(&other), &address).await, Fate::Dead);
+        assert!(is_dead(Some(&other), &address).await);
         drop(listener);
-        assert_eq!(fate(None, &address).await, Fate::Dead);
+        assert!(is_dead(None, &address).await);
     }
 }

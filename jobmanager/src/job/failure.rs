@@ -25,21 +25,17 @@ pub fn locate_failure(error: &str, time_ms: i64) -> v1::JobFailure {
     } else {
         ErrorCode::JobFailed
     };
-    let code = code.name().to_owned();
-    match FailureLocation::split(error) {
-        Some((message, location)) => v1::JobFailure {
-            message: message.to_owned(),
-            operator: location.operator.to_owned(),
-            subtask: Some(location.subtask),
-            address: location.address.to_owned(),
-            time_ms,
-            code,
-        },
-        None => v1::JobFailure {
-            message: error.to_owned(),
-            time_ms,
-            code,
-            ..Default::default()
-        },
+    let mut failure = v1::JobFailure {
+        message: error.to_owned(),
+        time_ms,
+        code: code.name().to_owned(),
+        ..Default::default()
+    };
+    if let Some((message, location)) = FailureLocation::split(error) {
+        failure.message = message.to_owned();
+        failure.operator = location.operator.to_owned();
+        failure.subtask = Some(location.subtask);
+        failure.address = location.address.to_owned();
     }
+    failure
 }

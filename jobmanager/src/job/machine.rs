@@ -25,7 +25,7 @@ use crate::job::restart_policy::RestartPolicy;
 use weir_job::rescale::Rescale;
 
 /// Times that the configuration gives.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, Default)]
 pub struct Limits {
     /// How long a job waits for slots.
     pub slot_timeout_ms: i64,
@@ -250,7 +250,7 @@ impl Context {
 /// A job that has not ended.
 pub struct Job {
     pub(super) context: Context,
-    pub(super) state: Option<State>,
+    pub(super) state: State,
 }
 
 impl Job {
@@ -300,11 +300,7 @@ impl Job {
         };
         let state = State::open(&mut context, record);
         let actions = std::mem::take(&mut context.out);
-        let job = Self {
-            context,
-            state: Some(state),
-        };
-        (job, actions)
+        (Self { context, state }, actions)
     }
 
     /// Takes one input and gives what follows.
@@ -318,23 +314,22 @@ impl Job {
             }
             _ => {}
         }
-        if let Some(state) = self.state.take() {
-            self.state = Some(state.on(&mut self.context, input));
-        }
+        let state = std::mem::replace(&mut self.state, State::Ended);
+        self.state = state.on(&mut self.context, input);
         std::mem::take(&mut self.context.out)
     }
 
     /// If the job only waits for its next checkpoint: when that is due.
     pub fn quiet_until_ms(&self) -> Option<i64> {
         match &self.state {
-            Some(State::Running(running)) => running.quiet_until_ms(),
+            State::Running(running) => running.quiet_until_ms(),
             _ => None,
         }
     }
 
     /// What an observer sees.
     pub fn status(&self) -> status::JobStatus {
-        status::of(&self.context, self.state.as_ref())
+        status::of(&self.context, &self.state)
     }
 
     /// Of the current attempt.

@@ -44,15 +44,12 @@ impl<'a> Profile<'a> {
     /// For a job in the log, which may have started before there were profiles.
     pub fn recorded(storage: &'a Storage, name: &str) -> Result<Self, Problem> {
         let rules = storage.env.config.profiles.get(name);
+        let rules =
+            rules.map_err(|error| Problem::new(ErrorCode::FailedPrecondition, error.to_string()));
         Ok(Self {
             storage,
             name: name.to_owned(),
-            rules: rules.map_err(|error| {
-                advised(
-                    name,
-                    Problem::new(ErrorCode::FailedPrecondition, error.to_string()),
-                )
-            })?,
+            rules: rules.map_err(|problem| advised(name, problem))?,
             paths: LocalPaths::of_profile(&storage.env.config, name),
         })
     }
@@ -101,26 +98,22 @@ impl<'a> Profile<'a> {
     /// The job manager reads code with its own credentials.
     pub fn check_code_location(&self, url: &str) -> Result<(), Problem> {
         let outside_storage = LocalPaths::new(&self.storage.env.config).check_s3(url);
-        outside_storage
-            .map_err(|error| Problem::new(ErrorCode::Invalid, format!("code: {error}")))?;
-        match self.rules {
-            Some(rules) if !is_within(&rules.code_locations, url) => {
-                let (name, listed) = (&self.name, rules.code_locations.join(", "));
-                Err(Problem::new(
-                    ErrorCode::Invalid,
-                    format!(
-                        "code: {url} is outside of the code locations of profile '{name}' ({}); use one \
-                     of them, or ask the administrator to add this one",
-                        if listed.is_empty() {
-                            "it has none"
-                        } else {
-                            &listed
-                        }
-                    ),
-                ))
-            }
-            _ => Ok(()),
-        }
+        outside_storage.map_err(|error| invalid(format!("code: {error}")))?;
+        let Some(rules) = self
+            .rules
+            .filter(|rules| !is_within(&rules.code_locations, url))
+        else {
+            return Ok(());
+        };
+        let listed = match rules.code_locations.as_slice() {
+            [] => "it has none".to_owned(),
+            locations => locations.join(", "),
+        };
+        Err(invalid(format!(
+            "code: {url} is outside of the code locations of profile '{}' ({listed}); use one \
+             of them, or ask the administrator to add this one",
+            self.name
+        )))
     }
 
     /// Checks the code, the size and the tables of a job.
@@ -131,12 +124,9 @@ impl<'a> Profile<'a> {
         if let Some(named) = graph.options.get(PROFILE.key)
             && self.storage.env.config.profiles.effective(named) != self.name
         {
-            return Err(Problem::new(
-                ErrorCode::Invalid,
-                format!(
-                    "'{PROFILE}' is '{named}', but an application selects its profile with the field 'profile'"
-                ),
-            ));
+            return Err(invalid(format!(
+                "'{PROFILE}' is '{named}', but an application selects its profile with the field 'profile'"
+            )));
         }
         let slots = graph.widest_parallelism();
         if let Some((slots, quota)) = slots.zip(self.rules.and_then(|rules| rules.max_slots))
@@ -151,7 +141,7 @@ impl<'a> Profile<'a> {
         let (graph, connectors) = (graph.clone(), self.storage.env.connectors);
         self.blocking(move |paths| {
             let tables = weir_sql::check_table_paths(&graph, connectors, paths);
-            tables.map_err(|error| Problem::new(ErrorCode::Invalid, error.to_string()))
+            tables.map_err(|error| invalid(error.to_string()))
         })
         .await
     }
@@ -161,7 +151,7 @@ impl<'a> Profile<'a> {
         let path = LocalPath::Snapshot(url.to_owned());
         self.blocking(move |paths| {
             let checked = path.check(paths);
-            checked.map_err(|error| Problem::new(ErrorCode::Invalid, format!("{subject}: {error}")))
+            checked.map_err(|error| invalid(format!("{subject}: {error}")))
         })
         .await
     }
@@ -208,6 +198,10 @@ impl<'a> Profile<'a> {
             )
         })?
     }
+}
+
+fn invalid(message: String) -> Problem {
+    Problem::new(ErrorCode::Invalid, message)
 }
 
 /// Whoever is refused `default` has probably named no profile.

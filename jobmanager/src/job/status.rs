@@ -54,12 +54,9 @@ impl JobStatus {
     /// nobody has looked at the job yet.
     pub fn taken_over(record: &v1::JobRecord, connectors: ConnectorRegistry) -> Self {
         // Times make no difference to what is shown.
-        let limits = Limits {
-            slot_timeout_ms: 0,
-            reattach_timeout_ms: 0,
-            restarting_timeout_ms: 0,
-        };
-        Job::open(record, limits, connectors, 0).0.status()
+        Job::open(record, Limits::default(), connectors, 0)
+            .0
+            .status()
     }
 
     /// Whether something of an attempt runs on there while the rest of the job starts anew, or until it has handed over.
@@ -100,10 +97,7 @@ impl JobStatus {
     }
 }
 
-pub(super) fn of(context: &Context, state: Option<&State>) -> JobStatus {
-    let Some(state) = state else {
-        return JobStatus::default();
-    };
+pub(super) fn of(context: &Context, state: &State) -> JobStatus {
     let mut status = JobStatus {
         accepts: state.accepts_attempt().then_some(context.attempt),
         kept_attempt: (!context.kept.is_empty()).then_some(context.kept.attempt),

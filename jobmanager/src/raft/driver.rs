@@ -14,7 +14,7 @@ use protobuf::Message as _;
 use raft::prelude::{
     ConfChange, ConfState, Entry, EntryType, Message, MessageType, Ready, Snapshot,
 };
-use raft::{Progress, ProgressState, RawNode, SnapshotStatus, StateRole};
+use raft::{Progress, ProgressState, RawNode, StateRole};
 use tokio::sync::mpsc::Receiver;
 use tokio::sync::watch;
 use weir_proto::v1;
@@ -144,14 +144,7 @@ impl Driver {
                 self.contact.undelivered(peer, Instant::now());
                 self.raft.report_unreachable(peer);
             }
-            Input::SnapshotSent { peer, ok } => {
-                let status = if ok {
-                    SnapshotStatus::Finish
-                } else {
-                    SnapshotStatus::Failure
-                };
-                self.raft.report_snapshot(peer, status);
-            }
+            Input::SnapshotSent(peer, status) => self.raft.report_snapshot(peer, status),
             Input::Expelled { why } => return Err(NodeError::Expelled(why)),
             // Only before this member takes part; or handled by the loop.
             Input::Found | Input::Stop => {}

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::RwLock;
 use protobuf::Message as _;
+use raft::SnapshotStatus;
 use raft::prelude::Message;
 use tokio::sync::mpsc;
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -204,11 +205,8 @@ impl Peer {
             let is_snapshot = messages.iter().any(batch::is_snapshot);
             let started = Instant::now();
             let sent = self.deliver(&messages, is_snapshot).await;
-            if is_snapshot {
-                self.tell(Input::SnapshotSent {
-                    peer: self.id,
-                    ok: sent,
-                });
+            if is_snapshot && sent {
+                self.tell(Input::SnapshotSent(self.id, SnapshotStatus::Finish));
             }
             if !sent {
                 if let Some(failed) = self.routes.pop_front() {
@@ -217,11 +215,8 @@ impl Peer {
                 // What waited is as old as the failure: Raft sends anew.
                 waiting.extend(std::iter::from_fn(|| queue.try_recv().ok()));
                 // Raft sends nothing more until it hears how a snapshot has ended.
-                if waiting.iter().any(batch::is_snapshot) {
-                    self.tell(Input::SnapshotSent {
-                        peer: self.id,
-                        ok: false,
-                    });
+                if is_snapshot || waiting.iter().any(batch::is_snapshot) {
+                    self.tell(Input::SnapshotSent(self.id, SnapshotStatus::Failure));
                 }
                 waiting.clear();
                 self.tell(Input::Unreachable { peer: self.id });

@@ -6,8 +6,8 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use parking_lot::RwLock;
-use raft::RawNode;
 use raft::prelude::Message;
+use raft::{RawNode, SnapshotStatus};
 use tokio::sync::mpsc::{self, Receiver, Sender};
 use tokio::sync::watch;
 use weir_proto::transport::TransportError;
@@ -62,7 +62,7 @@ pub(super) enum Input {
     /// A message to the peer was not delivered.
     Unreachable { peer: u64 },
     /// How the transfer of a snapshot ended.
-    SnapshotSent { peer: u64, ok: bool },
+    SnapshotSent(u64, SnapshotStatus),
     /// A peer says that this member, or this data folder of it, does not belong to the cluster any more.
     Expelled { why: String },
     /// This member without data founds the cluster.

@@ -23,6 +23,7 @@ pub struct Answer {
 }
 
 /// Whether this task manager is to leave, shared with the heartbeats.
+#[derive(Default)]
 pub struct Drain {
     /// Once it wants to leave: when half of the time for that is over.
     urgent_at: OnceLock<Instant>,
@@ -30,14 +31,6 @@ pub struct Drain {
 }
 
 impl Drain {
-    /// It stays.
-    pub fn new() -> Self {
-        Self {
-            urgent_at: OnceLock::new(),
-            answer: watch::Sender::new(Answer::default()),
-        }
-    }
-
     /// Whether it wants to leave.
     pub fn is_wanted(&self) -> bool {
         self.urgent_at.get().is_some()

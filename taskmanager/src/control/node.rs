@@ -30,7 +30,7 @@ impl Node {
             jobs: Jobs::new(Arc::clone(&resources)),
             resources,
             fences,
-            drain: Drain::new(),
+            drain: Drain::default(),
             inspections: Inspections::default(),
         }))
     }

@@ -39,36 +39,29 @@ struct Registered {
     timeout_ms: u64,
 }
 
-/// The loop; ends when the node shuts down.
+/// Registers and sends heartbeats, for as long as it is polled.
 pub async fn run(node: Arc<Node>) {
-    let stop = node.resources.shutdown.clone();
-    let work = async {
-        let mut failures = 0;
-        let Some(mut leaders) = Leaders::new(&node.resources.options.config.jobmanagers) else {
-            return tracing::error!("cannot register, because taskmanager.jobmanagers is empty");
-        };
-        let mut unsent_logs = Vec::new();
-        loop {
-            match register_somewhere(&node, &mut leaders).await {
-                Ok(registered) => {
-                    failures = 0;
-                    heartbeats(&node, registered, &mut leaders, &mut unsent_logs).await;
+    let mut failures = 0;
+    let Some(mut leaders) = Leaders::new(&node.resources.options.config.jobmanagers) else {
+        return tracing::error!("cannot register, because taskmanager.jobmanagers is empty");
+    };
+    let mut unsent_logs = Vec::new();
+    loop {
+        match register_somewhere(&node, &mut leaders).await {
+            Ok(registered) => {
+                failures = 0;
+                heartbeats(&node, registered, &mut leaders, &mut unsent_logs).await;
+            }
+            Err(answers) => {
+                failures += 1;
+                if failures % 10 == 5 {
+                    tracing::warn!(
+                        "failed to register with a job manager leader, retrying: {answers}"
+                    );
                 }
-                Err(answers) => {
-                    failures += 1;
-                    if failures % 10 == 5 {
-                        tracing::warn!(
-                            "failed to register with a job manager leader, retrying: {answers}"
-                        );
-                    }
-                    tokio::time::sleep(Retry::CALLS.delay(failures)).await;
-                }
+                tokio::time::sleep(Retry::CALLS.delay(failures)).await;
             }
         }
-    };
-    tokio::select! {
-        () = stop.cancelled() => {}
-        () = work => {}
     }
 }
 

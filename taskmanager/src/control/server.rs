@@ -76,7 +76,7 @@ pub struct TaskManager;
 pub struct TaskManagerHandle {
     node: Arc<Node>,
     server: JoinHandle<Result<(), tonic::transport::Error>>,
-    registration: JoinHandle<()>,
+
     _lock: File,
 }
 
@@ -121,10 +121,9 @@ impl TaskManager {
                 "taskmanager.jobmanagers is empty; list at least one job manager as HOST:PORT";
             return Err(StartError::Config(text.to_owned()));
         }
-        let listener = transport::listen(bind).await;
-        let listener = listener.map_err(|error| StartError::Bind(bind, error))?;
-        let bound = listener.local_addr();
-        let bound = bound.map_err(|error| StartError::Bind(bind, error))?;
+        let unbound = |error| StartError::Bind(bind, error);
+        let listener = transport::listen(bind).await.map_err(unbound)?;
+        let bound = listener.local_addr().map_err(unbound)?;
         let address = advertised(options.config.advertise.as_deref(), bound)?;
         let folder = options.config.data_dir.clone();
         let unusable = |error| StartError::Folder {
@@ -151,7 +150,7 @@ impl TaskManager {
         node.run_until_shutdown(presence::run(Arc::clone(&node)));
         node.run_until_shutdown(eviction::evict(Arc::clone(&node)));
         node.run_until_shutdown(governor::run(Arc::clone(&node.resources.pools)));
-        let registration = tokio::spawn(register::run(Arc::clone(&node)));
+        node.run_until_shutdown(register::run(Arc::clone(&node)));
         tracing::info!(
             address = node.resources.address,
             task_manager = node.resources.id,
@@ -162,20 +161,16 @@ impl TaskManager {
         Ok(TaskManagerHandle {
             node,
             server,
-            registration,
             _lock: lock,
         })
     }
 }
 
-pub(crate) fn services(
-    node: &Arc<Node>,
-) -> (TaskManagerControlServer<Service>, ExchangeServer<Service>) {
-    let service = Service::new(Arc::clone(node));
-    let control = TaskManagerControlServer::new(service.clone())
+pub(crate) fn services(node: &Arc<Node>) -> (TaskManagerControlServer<Node>, ExchangeServer<Node>) {
+    let control = TaskManagerControlServer::from_arc(Arc::clone(node))
         .max_decoding_message_size(CONTROL_MESSAGE_BYTES)
         .max_encoding_message_size(CONTROL_MESSAGE_BYTES);
-    let exchange = ExchangeServer::new(service)
+    let exchange = ExchangeServer::from_arc(Arc::clone(node))
         .max_decoding_message_size(EXCHANGE_MESSAGE_BYTES)
         .max_encoding_message_size(EXCHANGE_MESSAGE_BYTES);
     (control, exchange)
@@ -201,7 +196,7 @@ fn serve(
         .add_service(exchange);
     tokio::spawn(async move {
         reporter
-            .set_serving::<TaskManagerControlServer<Service>>()
+            .set_serving::<TaskManagerControlServer<Node>>()
             .await;
         let incoming = access.incoming(listener);
         router
@@ -370,7 +365,6 @@ impl TaskManagerHandle {
         let Self {
             node,
             mut server,
-            registration,
             _lock,
         } = self;
         let early = tokio::select! {
@@ -385,10 +379,7 @@ impl TaskManagerHandle {
         };
         server.abort();
         node.resources.tracker.close();
-        let background = tokio::time::timeout(GRACE, async {
-            node.resources.tracker.wait().await;
-            registration.await
-        });
+        let background = tokio::time::timeout(GRACE, node.resources.tracker.wait());
         if background.await.is_err() {
             tracing::warn!("timed out waiting for background work to stop");
         }

@@ -1,12 +1,11 @@
 //! The gRPC services of a task manager: commands of the job manager, streams of other task managers.
+//!
+//! Each call checks its fence, passes to the runtime, and turns the error into a status.
 
 use std::collections::BTreeSet;
-use std::pin::Pin;
-use std::sync::Arc;
 
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
-use tokio_stream::Stream;
 use tonic::{Code, Request, Response, Status, Streaming};
 use weir_common::ids::{AttemptId, CheckpointId, JobId};
 use weir_common::metric_names::FENCED;
@@ -28,12 +27,6 @@ use crate::runtime::executions::{CommandError, Credits};
 use crate::runtime::worker::splice::read_header;
 
 type Answer<T> = Result<Response<T>, Status>;
-
-/// Checks the fence of a call, passes it to the runtime, and turns the error into a status.
-#[derive(Clone)]
-pub struct Service {
-    node: Arc<Node>,
-}
 
 impl From<CommandError> for Status {
     fn from(error: CommandError) -> Self {
@@ -60,10 +53,10 @@ fn refuse(refusal: &Refusal, what: &'static str) -> Status {
     }
 }
 
-impl Service {
+impl Node {
     /// The permission may have been withdrawn since the job was submitted.
     fn check_user_code(&self, graph: &v1::JobGraph) -> Result<(), Status> {
-        if let Some(config) = self.node.resources.options.hosting.worker_config()
+        if let Some(config) = self.resources.options.hosting.worker_config()
             && let Ok(Some(rules)) = config.profiles.get(&graph.profile)
             && !rules.user_code
             && graph.has_user_code()
@@ -78,7 +71,7 @@ impl Service {
 
     /// A task manager of another profile can register under this one's address.
     fn check_profile(&self, profile: &str) -> Result<(), Status> {
-        let own = self.node.resources.options.config.profile.as_deref();
+        let own = self.resources.options.config.profile.as_deref();
         if own.unwrap_or_default() == profile {
             return Ok(());
         }
@@ -87,46 +80,42 @@ impl Service {
         )))
     }
 
-    pub fn new(node: Arc<Node>) -> Self {
-        Self { node }
-    }
-
     fn registry(&self) -> &Registry {
-        self.node.jobs.registry()
+        self.jobs.registry()
     }
 
     fn command(&self, fence: Option<&v1::Fence>, what: &'static str) -> Result<AttemptKey, Status> {
-        let checked = self.node.fences.lock().command(fence);
+        let checked = self.fences.lock().command(fence);
         let (job, attempt) = checked.map_err(|refusal| refuse(&refusal, what))?;
         Ok(AttemptKey { job, attempt })
     }
 
     fn peer(&self, fence: Option<&v1::Fence>) -> Result<AttemptKey, Status> {
-        let checked = self.node.fences.lock().peer(fence);
+        let checked = self.fences.lock().peer(fence);
         let (job, attempt) = checked.map_err(|refusal| refuse(&refusal, "exchange"))?;
         Ok(AttemptKey { job, attempt })
     }
 }
 
 #[tonic::async_trait]
-impl TaskManagerControl for Service {
+impl TaskManagerControl for Node {
     async fn deploy(&self, request: Request<v1::DeployRequest>) -> Answer<v1::DeployResponse> {
         let mut request = request.into_inner();
         let key = self.command(request.fence.as_ref(), "deploy")?;
         // During a rolling upgrade, the leader may send the graph as an earlier release has stored it.
         request.graph.iter_mut().for_each(weir_upgrade::graph);
         // This process has replaced another at its address. INVALID_ARGUMENT would fail the job for good.
-        if request.task_manager_id != self.node.resources.id {
+        if request.task_manager_id != self.resources.id {
             return Err(Status::failed_precondition(format!(
                 "refused: the deployment is for task manager {}, but this is {}",
-                request.task_manager_id, self.node.resources.id
+                request.task_manager_id, self.resources.id
             )));
         }
         self.check_profile(request.graph.as_ref().map_or("", |graph| &graph.profile))?;
         if let Some(graph) = &request.graph {
             self.check_user_code(graph)?;
         }
-        self.node.jobs.deploy(key, request).await?;
+        self.jobs.deploy(key, request).await?;
         Ok(Response::new(v1::DeployResponse {}))
     }
 
@@ -137,7 +126,7 @@ impl TaskManagerControl for Service {
         let request = request.into_inner();
         let key = self.command(request.fence.as_ref(), "fetch")?;
         let from = request.restore.unwrap_or_default();
-        self.node.jobs.fetch_state(&key.job, from).await?;
+        self.jobs.fetch_state(&key.job, from).await?;
         Ok(Response::new(v1::FetchStateResponse {}))
     }
 
@@ -155,7 +144,7 @@ impl TaskManagerControl for Service {
                     .await?
             }
             HandoverStep::Release => {
-                let (jobs, kept) = (&self.node.jobs, BTreeSet::new());
+                let (jobs, kept) = (&self.jobs, BTreeSet::new());
                 jobs.end(key.before(), kept, Ending::Attempt).await?;
             }
             HandoverStep::Unspecified => return Err(Status::invalid_argument("an unknown step")),
@@ -187,7 +176,7 @@ impl TaskManagerControl for Service {
             overtakes_from_ms: request.unaligned_after_ms.map(|after| match after {
                 0 => i64::MIN,
                 after => {
-                    let now_ms = self.node.resources.options.clock.steady_ms();
+                    let now_ms = self.resources.options.clock.steady_ms();
                     now_ms.saturating_add_unsigned(after)
                 }
             }),
@@ -220,7 +209,7 @@ impl TaskManagerControl for Service {
         let kept = request.kept_vertices.into_iter().collect();
         let last = request.last_snapshot.map(CheckpointId);
         let ending = last.map_or(Ending::Attempt, Ending::Job);
-        self.node.jobs.end(key, kept, ending).await?;
+        self.jobs.end(key, kept, ending).await?;
         Ok(Response::new(v1::CancelResponse {}))
     }
 
@@ -232,7 +221,7 @@ impl TaskManagerControl for Service {
         } else {
             Ending::Finished
         };
-        Ok(Response::new(self.node.jobs.finish(key, ending).await?))
+        Ok(Response::new(self.jobs.finish(key, ending).await?))
     }
 
     async fn plan_program(
@@ -240,7 +229,7 @@ impl TaskManagerControl for Service {
         request: Request<v1::PlanProgramRequest>,
     ) -> Answer<v1::PlanProgramResponse> {
         self.check_profile(&request.get_ref().profile)?;
-        let planned = inspection::plan(&self.node, request.into_inner()).await?;
+        let planned = inspection::plan(self, request.into_inner()).await?;
         Ok(Response::new(planned))
     }
 
@@ -286,28 +275,28 @@ impl TaskManagerControl for Service {
         Ok(Response::new(v1::SendHostedMessagesResponse {}))
     }
 
-    type WatchStream = Pin<Box<dyn Stream<Item = Result<v1::WatchResponse, Status>> + Send>>;
+    type WatchStream = BoxStream<'static, Result<v1::WatchResponse, Status>>;
 
     async fn watch(&self, request: Request<v1::WatchRequest>) -> Answer<Self::WatchStream> {
         let request = request.into_inner();
-        if request.cluster_id != self.node.resources.options.cluster_id
-            || request.task_manager_id != self.node.resources.id
+        if request.cluster_id != self.resources.options.cluster_id
+            || request.task_manager_id != self.resources.id
         {
             return Err(Status::failed_precondition(format!(
                 "this is task manager {} of cluster '{}'",
-                self.node.resources.id, self.node.resources.options.cluster_id
+                self.resources.id, self.resources.options.cluster_id
             )));
         }
-        self.node.resources.leader.has_called();
+        self.resources.leader.has_called();
         // Ends with the process, or a moment before it.
-        let until_shutdown = self.node.resources.shutdown.clone().cancelled_owned();
+        let until_shutdown = self.resources.shutdown.clone().cancelled_owned();
         let silence = futures::stream::pending().take_until(until_shutdown);
         Ok(Response::new(Box::pin(silence)))
     }
 }
 
 #[tonic::async_trait]
-impl Exchange for Service {
+impl Exchange for Node {
     type OpenStream = Credits;
 
     async fn open(
@@ -327,9 +316,8 @@ impl Exchange for Service {
         let Some(execution) = executions.find(|execution| execution.expects(&stream)) else {
             return Err(CommandError::UnexpectedStream(stream).into());
         };
-        Ok(Response::new(
-            execution.receive(stream, header, inbound).await?,
-        ))
+        let credits = execution.receive(stream, header, inbound).await?;
+        Ok(Response::new(credits))
     }
 
     type FollowStream = BoxStream<'static, Result<v1::JournalPart, Status>>;
@@ -338,7 +326,7 @@ impl Exchange for Service {
         let request = request.into_inner();
         let next = self.peer(request.fence.as_ref())?;
         let local = LocalPredecessors {
-            resources: &self.node.resources,
+            resources: &self.resources,
             registry: self.registry(),
         };
         let parts = local

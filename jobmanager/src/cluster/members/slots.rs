@@ -319,12 +319,9 @@ impl Members {
 
     /// The job had these slots for an attempt that is over: it holds on to those that no other job has by now.
     pub fn hold_rest(&mut self, job_id: &str, places: &[v1::SlotPlace]) {
-        self.version += 1;
-        for place in places {
-            if self.is_free(&place.task_manager_id, place.slot) {
-                self.held.hold(job_id, &place.task_manager_id, place.slot);
-            }
-        }
+        let mut free = places.to_vec();
+        free.retain(|place| self.is_free(&place.task_manager_id, place.slot));
+        self.hold(job_id, &free);
     }
 
     /// The job holds no slot any more.

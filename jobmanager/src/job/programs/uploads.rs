@@ -67,12 +67,9 @@ impl Uploads {
 
     pub fn check_size(name: &str, size_bytes: u64) -> Result<(), Problem> {
         (size_bytes <= FILE_BYTES_MAX).ok_or_else(|| {
-            Problem::new(
-                ErrorCode::Invalid,
-                format!(
-                    "'{name}' is too large: {size_bytes} bytes, and the limit is {FILE_BYTES_MAX}"
-                ),
-            )
+            invalid(format!(
+                "'{name}' is too large: {size_bytes} bytes, and the limit is {FILE_BYTES_MAX}"
+            ))
         })
     }
 
@@ -147,13 +144,10 @@ fn invalid(reason: String) -> Problem {
 }
 
 fn mismatch(artifact: &v1::Artifact) -> Failure {
-    Failure(Problem::new(
-        ErrorCode::Invalid,
-        format!(
-            "the content of artifact '{}' does not match its size and SHA-256",
-            artifact.name
-        ),
-    ))
+    Failure(invalid(format!(
+        "the content of artifact '{}' does not match its size and SHA-256",
+        artifact.name
+    )))
 }
 
 fn directory(storage: &Storage, profile: &str) -> Result<Store, StorageError> {
@@ -165,17 +159,8 @@ fn directory(storage: &Storage, profile: &str) -> Result<Store, StorageError> {
 pub async fn delete_expired(storage: Arc<Storage>) {
     loop {
         tokio::time::sleep(SWEEP_INTERVAL).await;
-        let profiles = Vec::from_iter(
-            storage
-                .env
-                .config
-                .profiles
-                .0
-                .keys()
-                .map(String::as_str)
-                .chain([""]),
-        );
-        for profile in profiles {
+        let profiles = storage.env.config.profiles.0.keys().map(String::as_str);
+        for profile in Vec::from_iter(profiles.chain([""])) {
             let Ok(directory) = directory(&storage, profile) else {
                 continue;
             };
