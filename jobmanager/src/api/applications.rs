@@ -26,7 +26,6 @@ use weir_proto::v1::application_service_server::ApplicationService;
 use super::errors::planning_status;
 use super::{Answer, Api, request_id};
 use crate::api::errors::{check_snapshot_name, refused};
-
 use crate::api::visibility::{check_application, visible_application};
 use crate::application;
 use crate::job::states::check_drainable;

@@ -12,7 +12,6 @@ use weir_proto::v1::catalog_service_server::CatalogService;
 use weir_proto::v1::meta_command::Command;
 
 use super::{Answer, Api};
-
 use crate::job::planning::is_shown;
 use crate::leadership::Layers;
 use crate::raft::meta::catalog::{self, UpdateError};

@@ -10,7 +10,6 @@ use weir_proto::v1::job_manager_control_server::JobManagerControl;
 
 use self::sender::Sender;
 use super::{Answer, Api};
-
 use crate::checkpoint::coordinator::Event;
 use crate::job::JobHandle;
 use crate::job::action::Input;

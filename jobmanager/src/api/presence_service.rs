@@ -8,7 +8,6 @@ use weir_proto::v1;
 use weir_proto::v1::presence_server::Presence;
 
 use super::{Answer, Api};
-
 use crate::cluster::reachability::{CONNECT_TIMEOUT, reads_storage};
 use crate::raft::meta::view::has_ended;
 

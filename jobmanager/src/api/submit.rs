@@ -46,7 +46,6 @@ const WRITE_CHECK_TIMEOUT: Duration = Duration::from_secs(15);
 pub async fn submit(
     leader: &Arc<Layers>,
     caller: &Principal,
-
     request: v1::SubmitJobRequest,
 ) -> Result<(Vec<String>, Option<v1::EditVerdict>), Status> {
     let is_script = matches!(request.program, Some(Program::SqlScript(_)));
@@ -242,7 +241,6 @@ async fn graphs(
                 default_parallelism: parallelism,
                 options: leader.env.config.job_defaults.clone(),
             };
-
             let (text, settings) = (script.clone(), defaults.clone());
             let find_profile =
                 move |_| Ok(script_setting(&text, &settings, PROFILE.key).unwrap_or_default());

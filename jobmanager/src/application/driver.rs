@@ -86,7 +86,6 @@ impl Driver {
             .as_ref()
             .filter(|it| it.state() == v1::JobState::Running);
         self.running_since_ms = running.map(|_| running_since_ms);
-
         let new_job_id = JobId::random();
         let observation = Observation {
             now_ms: env.clock.now_ms(),

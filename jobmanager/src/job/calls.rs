@@ -14,7 +14,6 @@ use super::action::{Action, Choice, Input};
 use super::deployment::predecessors;
 use super::io::Attempt;
 use super::placement::Placement;
-
 use super::{Context, slots_of, snapshots};
 use crate::checkpoint::takeover::announcements;
 use crate::checkpoint::{storage, unrecorded};

@@ -17,7 +17,6 @@ use weir_proto::v1::meta_command::Command;
 
 use super::action::{Action, Input};
 use super::calls::{self, Interruption, Outgoing};
-
 use super::handle::{JobHandle, Message};
 use super::requests::PendingRequests;
 use super::status::JobStatus;

@@ -1,7 +1,6 @@
 //! What a job tells its task managers: each call goes to all that the attempt runs on, at the same time.
 
 use std::collections::BTreeMap;
-
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -4,7 +4,6 @@ pub mod action;
 mod adaptive;
 pub mod artifacts;
 mod calls;
-
 mod cleanup;
 mod commit;
 mod departures;

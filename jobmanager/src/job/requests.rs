@@ -1,10 +1,10 @@
 //! The requests that wait for an answer from a job. Pure.
 
 use tokio::sync::oneshot;
-use weir_job::rescale::Rescale;
+
 use weir_proto::v1;
 
-use super::action::{Output, Stop};
+use super::action::Output;
 use crate::checkpoint::coordinator::Ticket;
 use crate::raft::meta::view::{has_ended, state_name};
 

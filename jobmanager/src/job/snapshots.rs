@@ -7,7 +7,6 @@ use weir_proto::v1::meta_command::Command;
 
 use super::calls::{Interruption, answered, reason};
 use super::io::Attempt;
-
 use crate::checkpoint::coordinator::{Event, Request};
 use crate::checkpoint::storage;
 use crate::job::Jobs;

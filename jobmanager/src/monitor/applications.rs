@@ -213,7 +213,6 @@ fn forget_deleted(monitor: &Monitor) {
     let records: Vec<_> = monitor.term.view().applications().cloned().collect();
     let names: HashSet<_> = records.iter().map(|it| &it.name).collect();
     let directories: HashSet<_> = records.iter().map(|it| &it.state().directory).collect();
-
     (monitor.logs.lock()).retain(|directory, _| directories.contains(directory));
     (monitor.health.lock()).retain(|name, _| names.contains(name));
 }

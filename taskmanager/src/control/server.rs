@@ -20,7 +20,6 @@ use weir_proto::v1::task_manager_control_server::TaskManagerControlServer;
 
 use super::drain::{self, Leaving};
 use super::node::Node;
-use super::service::Service;
 use super::{eviction, presence, register};
 use crate::memory::{budget, governor, guard};
 use crate::runtime::meter::kept::KeptMeters;
@@ -76,7 +75,6 @@ pub struct TaskManager;
 pub struct TaskManagerHandle {
     node: Arc<Node>,
     server: JoinHandle<Result<(), tonic::transport::Error>>,
-
     _lock: File,
 }
 

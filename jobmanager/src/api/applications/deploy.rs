@@ -9,11 +9,10 @@ use weir_proto::v1::deploy_application_response::Change;
 use super::{Call, snapshots};
 use crate::api::errors::planning_status;
 use crate::api::visibility::{check_application, check_job};
-use crate::job::programs::Uploads;
-
 use crate::application::namesakes;
 use crate::application::planning::Workspace;
 use crate::job::profile::Profile;
+use crate::job::programs::Uploads;
 use crate::storage::files;
 
 pub async fn deploy(

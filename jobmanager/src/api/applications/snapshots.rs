@@ -16,7 +16,6 @@ use weir_proto::v1::application_snapshot::Status as SnapshotStatus;
 use super::{Call, check_snapshot_name, refused};
 use crate::api::errors::planning_status;
 use crate::api::visibility::check_application;
-
 use crate::job::profile::Profile;
 use crate::leadership::Layers;
 use crate::raft::meta::references::Reference;

@@ -33,7 +33,6 @@ impl Settings {
     /// Of a job.
     pub fn of(graph: &v1::JobGraph) -> Self {
         let config = graph.checkpoint.clone().unwrap_or_default();
-
         // Updates on a FORWARD edge have no key by which they would find their way.
         let rescales_unaligned = graph
             .edges

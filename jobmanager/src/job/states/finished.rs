@@ -26,8 +26,15 @@ pub struct Finished {
 }
 
 impl Finished {
-    /// `is_drained`: the data has ended before the savepoint.
-    pub(super) fn enter(
+    pub(super) fn enter(context: &mut Context, savepoint: Option<String>, settled: bool) -> State {
+        Self::begin(context, savepoint, settled, false)
+    }
+
+    pub(super) fn drained(context: &mut Context, savepoint: String) -> State {
+        Self::begin(context, Some(savepoint), true, true)
+    }
+
+    fn begin(
         context: &mut Context,
         savepoint: Option<String>,
         settled: bool,

@@ -1,7 +1,6 @@
 //! One file a state. A state takes an input and gives the state that follows; what it wants done it asks the context for.
 
 mod cancelling;
-
 mod deploying;
 mod failed;
 mod finished;

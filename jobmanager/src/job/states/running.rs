@@ -286,7 +286,7 @@ impl Running {
         if !context.takes_final_checkpoint() {
             context.answer_rescale(Err("the job has finished".to_owned()));
             give_up_snapshots(context, self.coordinator, "the job has finished");
-            return Finished::enter(context, None, false, false);
+            return Finished::enter(context, None, false);
         }
         self.coordinate(context, Event::Wanted(Purpose::Final))
     }
@@ -326,7 +326,7 @@ impl Running {
         let wanted = match self.next {
             Some(Change::Parallelism(wanted)) => Some(wanted),
             Some(Change::Place | Change::Slots) => None,
-            None => return Finished::enter(context, None, true, false),
+            None => return Finished::enter(context, None, true),
         };
         // Nothing waits for the output of a replay.
         if context.graph.replay.is_some() {

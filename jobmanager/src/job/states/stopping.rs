@@ -117,13 +117,16 @@ impl Stopping {
         }
         let path = path.clone();
         give_up_snapshots(context, self.coordinator, "the job has stopped");
-        Finished::enter(context, Some(path), true, self.stop.drain)
+        if self.stop.drain {
+            return Finished::drained(context, path);
+        }
+        Finished::enter(context, Some(path), true)
     }
 
     fn failed(self, context: &mut Context, failure: Failure) -> State {
         if let Some((path, _)) = self.settled {
             // Everything up to the savepoint is committed and nothing comes behind it: the failure changes nothing.
-            return Finished::enter(context, Some(path), true, false);
+            return Finished::enter(context, Some(path), true);
         }
         give_up_snapshots(context, self.coordinator, &failure.reason);
         if self.may_be_drained {

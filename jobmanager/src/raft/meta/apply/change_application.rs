@@ -5,7 +5,7 @@ use std::sync::Arc;
 use weir_application::reconcile::change;
 use weir_proto::v1;
 
-use super::{MetaState, Outcome, Refusal, jobs};
+use super::{MetaState, Refusal, jobs};
 use crate::raft::meta::view::has_ended;
 
 pub(super) fn apply(
