@@ -13,7 +13,6 @@ pub enum JobManagerError {
     Bind {
         /// `jobmanager.bind`
         address: SocketAddr,
-        /// The system's error.
         source: std::io::Error,
     },
     /// Raft's log, thread or network.

@@ -18,9 +18,7 @@ use crate::raft::upgrade::{self, Build, TooOld};
 
 /// Gives what comes to the node, if it comes from a member of this cluster and is meant for this data folder.
 pub struct RaftService {
-    /// Name of the cluster.
     pub cluster_id: String,
-    /// The node.
     pub raft: RaftHandle,
 }
 

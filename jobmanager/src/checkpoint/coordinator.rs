@@ -60,7 +60,6 @@ impl Pending {
     }
 }
 
-/// See the file's head.
 #[derive(Debug, Clone, Default)]
 pub struct Coordinator {
     settings: Settings,

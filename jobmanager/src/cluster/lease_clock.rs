@@ -4,7 +4,7 @@
 //! meanwhile was said in time. The leader sees it by its own steps, which wait in the same queues: by as much as they come late, all leases
 //! are longer.
 
-/// See the file's head. Begins with a leadership, and has its milliseconds.
+/// Begins with a leadership, and has its milliseconds.
 #[derive(Debug, Default)]
 pub struct LeaseClock {
     late_ms: i64,

@@ -109,7 +109,6 @@ pub struct Members {
 }
 
 impl Members {
-    /// None yet.
     pub fn new(avoidance: Avoidance) -> Self {
         Self {
             health: Health::new(avoidance),

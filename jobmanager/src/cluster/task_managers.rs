@@ -19,7 +19,6 @@ pub struct TaskManagers {
 }
 
 impl TaskManagers {
-    /// None yet.
     pub fn new(credentials: Credentials, profile_tokens: BTreeMap<String, Token>) -> Self {
         Self {
             credentials,

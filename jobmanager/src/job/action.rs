@@ -55,7 +55,6 @@ pub enum Input {
     Checkpoint(u64, coordinator::Event),
     /// A subtask of the current attempt has changed.
     Subtask {
-        /// Which one.
         subtask: SubtaskId,
         /// What it is now.
         state: v1::SubtaskState,
@@ -66,7 +65,6 @@ pub enum Input {
     },
     /// A task manager has said what it runs of the current attempt.
     Heard {
-        /// Which one.
         task_manager_id: String,
         /// Where it is.
         address: String,
@@ -124,7 +122,6 @@ pub enum Action {
     StartAttempt {
         /// The next one.
         attempt: u64,
-        /// Where.
         slots: Vec<v1::SlotPlace>,
         /// From what.
         choice: Choice,

@@ -65,7 +65,6 @@ pub(super) type Descriptions = Arc<std::sync::OnceLock<(Vec<v1::OperatorDescript
 /// What all states share.
 #[derive(Debug)]
 pub struct Context {
-    /// The job.
     pub job_id: String,
     /// What it runs.
     pub graph: Arc<v1::JobGraph>,

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use weir_proto::v1;
 
-/// See the file's head.
 #[derive(Debug, Clone, Default)]
 pub struct Placement {
     slots: Vec<v1::SlotPlace>,
@@ -13,7 +12,6 @@ pub struct Placement {
 }
 
 impl Placement {
-    /// Of these slots.
     pub fn new(slots: Vec<v1::SlotPlace>) -> Self {
         let task_managers = slots.iter().map(|s| s.task_manager_id.clone()).collect();
         let by_address = slots

@@ -25,12 +25,7 @@ const GENESIS: u64 = 1;
 pub enum LogStoreError {
     /// RocksDB's own words, with the folder.
     #[error("job manager data directory {path}: {message}")]
-    Io {
-        /// The folder.
-        path: PathBuf,
-        /// What failed.
-        message: String,
-    },
+    Io { path: PathBuf, message: String },
     /// A Raft snapshot, stored or received, cannot be loaded.
     #[error("cannot load the Raft snapshot at log index {index}: {reason}")]
     Snapshot {
@@ -42,7 +37,6 @@ pub enum LogStoreError {
     /// A committed entry cannot be applied.
     #[error("cannot apply the Raft log entry at index {index}: {reason}")]
     Entry {
-        /// Its index.
         index: u64,
         /// The cause and the fix.
         reason: Unreadable,
@@ -53,11 +47,8 @@ pub enum LogStoreError {
          '{configured}'"
     )]
     OtherCluster {
-        /// The folder.
         path: PathBuf,
-        /// In the folder.
         found: String,
-        /// In the configuration.
         configured: String,
     },
     /// The folder was written by another member.
@@ -66,11 +57,8 @@ pub enum LogStoreError {
          is {id}"
     )]
     OtherMember {
-        /// The folder.
         path: PathBuf,
-        /// In the folder.
         found_id: u64,
-        /// In the configuration.
         id: u64,
     },
 }
@@ -78,7 +66,6 @@ pub enum LogStoreError {
 /// Who a data folder belongs to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Identity {
-    /// Name of the cluster.
     pub cluster_id: String,
     /// Number of this member, from 1.
     pub id: u64,

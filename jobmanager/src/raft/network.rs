@@ -39,7 +39,6 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 /// What links to peers are made with.
 #[derive(Clone)]
 pub struct Links {
-    /// Name of the cluster.
     pub cluster_id: String,
     /// For calls to the other members.
     pub credentials: Credentials,

@@ -109,7 +109,6 @@ pub struct RaftNode {
 /// Who this member is.
 #[derive(Debug, Clone)]
 pub struct Who {
-    /// Name of the cluster.
     pub cluster_id: String,
     /// From 1.
     pub id: u64,

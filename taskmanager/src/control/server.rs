@@ -54,7 +54,6 @@ pub enum StartError {
     #[error("cannot use taskmanager.data_dir {}: {error}", folder.display())]
     Folder {
         folder: PathBuf,
-        /// The system's error.
         error: std::io::Error,
     },
     /// No memory or threads.

@@ -118,7 +118,6 @@ struct Alignment {
     in_flight: Option<InFlight>,
 }
 
-/// See the module's head.
 #[derive(Debug, Default)]
 pub struct Gate {
     channels: Vec<Channel>,

@@ -31,7 +31,6 @@ pub struct InputChannel {
     pub receiver: ChannelReceiver,
 }
 
-/// See the module's head.
 pub struct ChannelInput {
     gate: Gate,
     receivers: Vec<ChannelReceiver>,

@@ -83,16 +83,13 @@ pub enum Event {
     Allocated(Result<u64, String>),
     /// A subtask's part is on the object store.
     Acknowledged {
-        /// Of the checkpoint.
         id: u64,
-        /// Who.
         subtask: SubtaskId,
         /// What its operators have in it.
         operators: Vec<v1::OperatorSnapshot>,
     },
     /// A subtask can't.
     Declined {
-        /// Of the checkpoint.
         id: u64,
         /// Who, if it is a subtask.
         subtask: Option<SubtaskId>,
@@ -101,25 +98,14 @@ pub enum Event {
     },
     /// The manifest is on the object store (its folder's URL), or is not.
     Published {
-        /// Of the checkpoint.
         id: u64,
         /// The snapshot's folder.
         result: Result<String, String>,
     },
     /// It is in the log, or was refused.
-    Recorded {
-        /// Of the checkpoint.
-        id: u64,
-        /// Why not.
-        result: Result<(), String>,
-    },
+    Recorded { id: u64, result: Result<(), String> },
     /// All task managers have answered the notification.
-    Committed {
-        /// Of the checkpoint.
-        id: u64,
-        /// Why not.
-        result: Result<(), String>,
-    },
+    Committed { id: u64, result: Result<(), String> },
 }
 
 /// What is to be done.
@@ -129,7 +115,6 @@ pub enum Request {
     Allocate,
     /// Tell the task managers.
     Trigger {
-        /// Of the checkpoint.
         id: u64,
         /// Checkpoint or savepoint.
         kind: v1::SnapshotKind,
@@ -146,7 +131,6 @@ pub enum Request {
     },
     /// Write the manifest.
     Publish {
-        /// Of the checkpoint.
         id: u64,
         /// Checkpoint or savepoint.
         kind: v1::SnapshotKind,
@@ -163,7 +147,6 @@ pub enum Request {
     Unchanged(v1::CheckpointInfo),
     /// Tell the task managers that it is complete, or never will be.
     Notify {
-        /// Of the checkpoint.
         id: u64,
         /// Sinks commit.
         completed: bool,

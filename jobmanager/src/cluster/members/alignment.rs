@@ -6,7 +6,6 @@ use weir_proto::v1;
 /// So old may an answer be. What all task managers have said is not looked through with each heartbeat of each of them.
 const LOOK_MS: i64 = 50;
 
-/// See the file's head.
 #[derive(Debug, Default)]
 pub struct AlignedGroups {
     merged: Vec<v1::AlignedGroup>,

@@ -11,7 +11,6 @@ use weir_proto::v1;
 /// Free slots of one task manager, in ascending order.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FreeSlots {
-    /// Task manager.
     pub task_manager_id: String,
     /// Indices of its free slots.
     pub slots: Vec<u32>,

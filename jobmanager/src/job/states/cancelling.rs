@@ -6,7 +6,6 @@ use weir_proto::v1;
 use super::{Action, Context, Input, Kept, State};
 use crate::raft::meta::command;
 
-/// See the file's head.
 #[derive(Debug)]
 pub struct Cancelling {
     recorded: bool,

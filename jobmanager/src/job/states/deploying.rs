@@ -12,7 +12,6 @@ use crate::job::execution::SILENT_HEARTBEATS;
 /// Restoring a large state takes time; an attempt that does not get there at all is given up.
 const TIMEOUT_MS: i64 = 600_000;
 
-/// See the file's head.
 #[derive(Debug)]
 pub struct Deploying {
     pub(super) execution: Execution,

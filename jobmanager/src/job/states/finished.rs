@@ -13,7 +13,6 @@ use crate::raft::meta::command;
 /// What sinks still hold may take long to write out. Who does not want the job any more waits no longer than this for it.
 const CANCEL_AFTER_MS: i64 = 30_000;
 
-/// See the file's head.
 #[derive(Debug)]
 pub struct Finished {
     /// The folder of the savepoint that the job was stopped at.

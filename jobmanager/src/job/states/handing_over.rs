@@ -20,7 +20,6 @@ use crate::job::execution::SILENT_HEARTBEATS;
 /// The last barrier cannot overtake. Who has asked for unaligned checkpoints does not want to wait long for one that stands in line.
 const UNALIGNED_TIMEOUT_MS: i64 = 10_000;
 
-/// See the file's head.
 #[derive(Debug)]
 pub struct HandingOver {
     /// Of the attempt that the log has.

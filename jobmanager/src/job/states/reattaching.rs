@@ -17,7 +17,6 @@ use crate::checkpoint::takeover::announcements;
 use crate::job::action::Stop;
 use crate::job::execution::SILENT_HEARTBEATS;
 
-/// See the file's head.
 #[derive(Debug)]
 pub struct Reattaching {
     pub(super) execution: Execution,

@@ -13,7 +13,6 @@ use super::{Action, Context, Failure, Hit, Input, State};
 use crate::job::restart_policy::Delays;
 use crate::raft::meta::command;
 
-/// See the file's head.
 #[derive(Debug)]
 pub struct Restarting {
     recorded: bool,

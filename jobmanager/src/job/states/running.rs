@@ -21,7 +21,6 @@ use crate::job::probation::Probation;
 use crate::job::relocation::{self, Relocation};
 use crate::raft::meta::command;
 
-/// See the file's head.
 #[derive(Debug)]
 pub struct Running {
     pub(super) execution: Execution,

@@ -13,7 +13,6 @@ use crate::environment::signed_ms;
 /// Times that the log may refuse the attempt because a checkpoint completed meanwhile.
 const REFUSALS_MAX: u32 = 5;
 
-/// See the file's head.
 #[derive(Debug)]
 pub struct Scheduling {
     phase: Phase,

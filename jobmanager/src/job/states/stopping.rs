@@ -20,7 +20,6 @@ use crate::raft::meta::command;
 /// After the savepoint is committed, subtasks that do not report the end of their data are ended without it.
 const END_TIMEOUT_MS: i64 = 10_000;
 
-/// See the file's head.
 #[derive(Debug)]
 pub struct Stopping {
     pub(super) execution: Execution,
