@@ -82,6 +82,7 @@ mod tests {
 
     use super::super::jobs::REMEMBERED;
     use super::*;
+    use crate::raft::meta::Outcome;
     use crate::raft::meta::command;
 
     fn new_job(job_id: &str) -> v1::NewJob {
