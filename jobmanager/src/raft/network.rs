@@ -12,7 +12,7 @@ use protobuf::Message as _;
 use raft::SnapshotStatus;
 use raft::prelude::Message;
 use tokio::sync::mpsc;
-use tokio_util::sync::{CancellationToken, DropGuard};
+use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tonic::Code;
 use weir_common::limits;
@@ -79,7 +79,7 @@ pub struct Target {
 struct Link {
     target: Target,
     queue: mpsc::Sender<Message>,
-    _stop: DropGuard,
+    stop: CancellationToken,
 }
 
 /// This member, as the sender of messages.
@@ -111,7 +111,7 @@ impl Outbox {
     /// Messages carry this incarnation from now on. Ends all links.
     pub(super) fn reincarnate(&mut self, incarnation: u64) {
         self.origin.incarnation = incarnation;
-        self.peers.clear();
+        self.set(BTreeMap::new());
     }
 
     /// Hands a message to its peer's queue; drops it if the queue is full.
@@ -123,8 +123,10 @@ impl Outbox {
 
     /// From now on the peers are these: links to others end, links to new ones begin.
     pub(super) fn set(&mut self, targets: BTreeMap<u64, Target>) {
-        self.peers
-            .retain(|id, link| targets.get(id) == Some(&link.target));
+        let is_outdated = |id: &u64, link: &mut Link| targets.get(id) != Some(&link.target);
+        for (_, link) in self.peers.extract_if(.., is_outdated) {
+            link.stop.cancel();
+        }
         for (id, target) in targets {
             if self.peers.contains_key(&id) {
                 continue;
@@ -141,8 +143,11 @@ impl Outbox {
     /// A peer that the log has not named yet has spoken: it can be answered until the members are set anew.
     pub(super) fn meet(&mut self, id: u64, target: Target) {
         let is_known = self.peers.get(&id).map(|link| &link.target) == Some(&target);
-        if !is_known && let Ok(link) = self.link(id, target) {
-            self.peers.insert(id, link);
+        if !is_known
+            && let Ok(link) = self.link(id, target)
+            && let Some(former) = self.peers.insert(id, link)
+        {
+            former.stop.cancel();
         }
     }
 
@@ -172,7 +177,7 @@ impl Outbox {
         Ok(Link {
             target,
             queue,
-            _stop: stop.drop_guard(),
+            stop,
         })
     }
 }
