@@ -13,12 +13,11 @@ pub enum JobManagerError {
     Bind {
         /// `jobmanager.bind`
         address: SocketAddr,
-        /// The system's error.
         source: std::io::Error,
     },
     /// Raft's log, thread or network.
     #[error(transparent)]
-    Raft(#[from] crate::raft::node::StartError),
+    Raft(#[from] crate::raft::node::NodeError),
     /// Certificates, tokens or roles.
     #[error(transparent)]
     Access(#[from] weir_access::AccessError),

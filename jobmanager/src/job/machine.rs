@@ -17,7 +17,7 @@ use super::execution::Execution;
 use super::kept::{Hit, Kept};
 use super::placement::Placement;
 use super::states::State;
-use super::{adaptive, status};
+use super::status;
 
 use crate::cluster::members::{Applicant, Resources, Wanted};
 use crate::environment::signed_ms;
@@ -25,7 +25,7 @@ use crate::job::restart_policy::RestartPolicy;
 use weir_job::rescale::Rescale;
 
 /// Times that the configuration gives.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, Default)]
 pub struct Limits {
     /// How long a job waits for slots.
     pub slot_timeout_ms: i64,
@@ -49,11 +49,7 @@ impl Limits {
 
 /// Slots that a graph needs: slot k runs subtask k of every vertex.
 pub(super) fn slots_of(graph: &v1::JobGraph) -> usize {
-    let widths = graph
-        .vertices
-        .iter()
-        .map(|vertex| vertex.parallelism as usize);
-    widths.max().unwrap_or(0)
+    graph.widest_parallelism().unwrap_or(0) as usize
 }
 
 /// An attempt that runs on until it has handed over to the next one.
@@ -69,7 +65,6 @@ pub(super) type Descriptions = Arc<std::sync::OnceLock<(Vec<v1::OperatorDescript
 /// What all states share.
 #[derive(Debug)]
 pub struct Context {
-    /// The job.
     pub job_id: String,
     /// What it runs.
     pub graph: Arc<v1::JobGraph>,
@@ -254,7 +249,7 @@ impl Context {
 /// A job that has not ended.
 pub struct Job {
     pub(super) context: Context,
-    pub(super) state: Option<State>,
+    pub(super) state: State,
 }
 
 impl Job {
@@ -285,7 +280,7 @@ impl Job {
                 false => Verify::Checksums,
             },
             first_checkpoint_delay_ms: match record.checkpoints.is_empty() {
-                true => adaptive::milliseconds(record.first_checkpoint_delay_ms),
+                true => signed_ms(record.first_checkpoint_delay_ms),
                 false => 0,
             },
             has_successor: record.pinned,
@@ -304,11 +299,7 @@ impl Job {
         };
         let state = State::open(&mut context, record);
         let actions = std::mem::take(&mut context.out);
-        let job = Self {
-            context,
-            state: Some(state),
-        };
-        (job, actions)
+        (Self { context, state }, actions)
     }
 
     /// Takes one input and gives what follows.
@@ -322,23 +313,22 @@ impl Job {
             }
             _ => {}
         }
-        if let Some(state) = self.state.take() {
-            self.state = Some(state.on(&mut self.context, input));
-        }
+        let state = std::mem::replace(&mut self.state, State::Ended);
+        self.state = state.on(&mut self.context, input);
         std::mem::take(&mut self.context.out)
     }
 
     /// If the job only waits for its next checkpoint: when that is due.
     pub fn quiet_until_ms(&self) -> Option<i64> {
         match &self.state {
-            Some(State::Running(running)) => running.quiet_until_ms(),
+            State::Running(running) => running.quiet_until_ms(),
             _ => None,
         }
     }
 
     /// What an observer sees.
     pub fn status(&self) -> status::JobStatus {
-        status::of(&self.context, self.state.as_ref())
+        status::of(&self.context, &self.state)
     }
 
     /// Of the current attempt.

@@ -25,12 +25,7 @@ const GENESIS: u64 = 1;
 pub enum LogStoreError {
     /// RocksDB's own words, with the folder.
     #[error("job manager data directory {path}: {message}")]
-    Io {
-        /// The folder.
-        path: PathBuf,
-        /// What failed.
-        message: String,
-    },
+    Io { path: PathBuf, message: String },
     /// A Raft snapshot, stored or received, cannot be loaded.
     #[error("cannot load the Raft snapshot at log index {index}: {reason}")]
     Snapshot {
@@ -42,7 +37,6 @@ pub enum LogStoreError {
     /// A committed entry cannot be applied.
     #[error("cannot apply the Raft log entry at index {index}: {reason}")]
     Entry {
-        /// Its index.
         index: u64,
         /// The cause and the fix.
         reason: Unreadable,
@@ -53,11 +47,8 @@ pub enum LogStoreError {
          '{configured}'"
     )]
     OtherCluster {
-        /// The folder.
         path: PathBuf,
-        /// In the folder.
         found: String,
-        /// In the configuration.
         configured: String,
     },
     /// The folder was written by another member.
@@ -66,11 +57,8 @@ pub enum LogStoreError {
          is {id}"
     )]
     OtherMember {
-        /// The folder.
         path: PathBuf,
-        /// In the folder.
         found_id: u64,
-        /// In the configuration.
         id: u64,
     },
 }
@@ -78,7 +66,6 @@ pub enum LogStoreError {
 /// Who a data folder belongs to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Identity {
-    /// Name of the cluster.
     pub cluster_id: String,
     /// Number of this member, from 1.
     pub id: u64,
@@ -232,11 +219,11 @@ impl LogStore {
         let start = entry_key(first);
         let mut entries = VecDeque::new();
         let values = self.disk.read_range(&start, &entry_key(u64::MAX));
-        for value in values.map_err(|error| self.fail(&error.to_string()))? {
+        for value in values.map_err(|error| self.fail(error))? {
             let entry: Entry = self.decode(&value)?;
             let expected = first + entries.len() as u64;
             if entry.index != expected {
-                return Err(self.fail(&format!(
+                return Err(self.fail(format!(
                     "the Raft log is corrupt: expected entry {expected}, found {}",
                     entry.index
                 )));
@@ -314,7 +301,7 @@ impl LogStore {
         batch.put(HARD_STATE, self.encode(&self.hard_state)?);
         self.disk
             .apply(batch, false)
-            .map_err(|error| self.fail(&error.to_string()))
+            .map_err(|error| self.fail(error))
     }
 
     /// Replaces everything up to the snapshot's index by the snapshot: after one came from the leader, or to keep the log short.
@@ -364,35 +351,31 @@ impl LogStore {
     }
 
     fn read(&self, key: &[u8]) -> Result<Option<Vec<u8>>, LogStoreError> {
-        self.disk
-            .read(key)
-            .map_err(|error| self.fail(&error.to_string()))
+        self.disk.read(key).map_err(|error| self.fail(error))
     }
 
     fn write(&self, batch: Changes) -> Result<(), LogStoreError> {
         self.disk
             .apply(batch, true)
-            .map_err(|error| self.fail(&error.to_string()))
+            .map_err(|error| self.fail(error))
     }
 
     fn encode<M: protobuf::Message>(&self, message: &M) -> Result<Vec<u8>, LogStoreError> {
-        message
-            .write_to_bytes()
-            .map_err(|error| self.fail(&error.to_string()))
+        message.write_to_bytes().map_err(|error| self.fail(error))
     }
 
     fn decode<M: protobuf::Message>(&self, bytes: &[u8]) -> Result<M, LogStoreError> {
         let mut message = M::new();
         message
             .merge_from_bytes(bytes)
-            .map_err(|error| self.fail(&format!("a record is corrupt: {error}")))?;
+            .map_err(|error| self.fail(format!("a record is corrupt: {error}")))?;
         Ok(message)
     }
 
-    fn fail(&self, message: &str) -> LogStoreError {
+    fn fail(&self, message: impl ToString) -> LogStoreError {
         LogStoreError::Io {
             path: self.path.clone(),
-            message: message.to_owned(),
+            message: message.to_string(),
         }
     }
 }

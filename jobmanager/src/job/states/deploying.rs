@@ -12,7 +12,6 @@ use crate::job::execution::SILENT_HEARTBEATS;
 /// Restoring a large state takes time; an attempt that does not get there at all is given up.
 const TIMEOUT_MS: i64 = 600_000;
 
-/// See the file's head.
 #[derive(Debug)]
 pub struct Deploying {
     pub(super) execution: Execution,
@@ -48,15 +47,14 @@ impl Deploying {
         let missing: Vec<_> = missing.map(|(subtask, _)| *subtask).collect();
         let suspects = context.task_managers_of(&missing);
         context.report_suspects(&suspects, 1);
-        Failure {
-            reason: format!(
+        Failure::new(
+            format!(
                 "{} subtasks did not start within {} s",
                 missing.len(),
                 TIMEOUT_MS / 1000
             ),
-            fatal: false,
-            hit: Hit::Everything,
-        }
+            Hit::Everything,
+        )
     }
 
     pub(super) fn on(mut self, context: &mut Context, input: Input) -> State {

@@ -6,7 +6,6 @@ use weir_proto::v1;
 use super::{Action, Context, Input, Kept, State};
 use crate::raft::meta::command;
 
-/// See the file's head.
 #[derive(Debug)]
 pub struct Failed {
     recorded: bool,
@@ -15,7 +14,7 @@ pub struct Failed {
 impl Failed {
     pub(super) fn enter(context: &mut Context, reason: String) -> State {
         let entry = command::end(&context.job_id, v1::JobState::Failed, &reason);
-        context.ask(Action::Record(v1::JobState::Failed, Box::new(entry)));
+        context.record(v1::JobState::Failed, entry);
         context.waiting.clear();
         context.kept = Kept::default();
         State::Failed(Self { recorded: false })
@@ -42,7 +41,5 @@ impl Failed {
 
 fn end(context: &mut Context) -> State {
     context.ask(Action::ReleaseSlots);
-    context.ask(Action::Clean);
-    context.ask(Action::Done);
-    State::Ended
+    context.end()
 }

@@ -13,7 +13,6 @@ use crate::raft::meta::command;
 /// What sinks still hold may take long to write out. Who does not want the job any more waits no longer than this for it.
 const CANCEL_AFTER_MS: i64 = 30_000;
 
-/// See the file's head.
 #[derive(Debug)]
 pub struct Finished {
     /// The folder of the savepoint that the job was stopped at.
@@ -27,32 +26,29 @@ pub struct Finished {
 
 impl Finished {
     pub(super) fn enter(context: &mut Context, savepoint: Option<String>, settled: bool) -> State {
-        let reached_end = savepoint.is_none();
-        State::Finished(Self::begin(context, savepoint, settled, reached_end))
+        Self::begin(context, savepoint, settled, false)
     }
 
     pub(super) fn drained(context: &mut Context, savepoint: String) -> State {
-        State::Finished(Self {
-            is_drained: true,
-            ..Self::begin(context, Some(savepoint), true, true)
-        })
+        Self::begin(context, Some(savepoint), true, true)
     }
 
     fn begin(
         context: &mut Context,
         savepoint: Option<String>,
         settled: bool,
-        reached_end: bool,
-    ) -> Self {
+        is_drained: bool,
+    ) -> State {
         context.waiting.clear();
         context.ask(Action::Finish);
-        Self {
+        let reached_end = is_drained || savepoint.is_none();
+        State::Finished(Self {
             savepoint,
             // At the end of their input, Flink's output formats still write in close() and finalizeGlobal().
             settled: settled && !(reached_end && context.capabilities().commits_at_end_of_input),
-            is_drained: false,
+            is_drained,
             cancelled_ms: None,
-        }
+        })
     }
 
     fn is_overdue(&self, now_ms: i64) -> bool {
@@ -93,7 +89,7 @@ impl Finished {
             Input::Finished(attempt, ended) if attempt == context.attempt => {
                 let subtasks = subtasks_info(context, ended.unwrap_or_default());
                 let entry = command::finished(&context.job_id, subtasks);
-                context.ask(Action::Record(v1::JobState::Finished, Box::new(entry)));
+                context.record(v1::JobState::Finished, entry);
                 State::Finished(Self {
                     settled: true,
                     ..self
@@ -104,9 +100,7 @@ impl Finished {
                     context.ask(Action::Answer(Output::Stopped(Ok(path))));
                 }
                 context.ask(Action::ReleaseSlots);
-                context.ask(Action::Clean);
-                context.ask(Action::Done);
-                State::Ended
+                context.end()
             }
             Input::Recorded(v1::JobState::Finished, Err(_)) => context.reload(),
             _ => State::Finished(self),

@@ -21,7 +21,6 @@ use crate::job::probation::Probation;
 use crate::job::relocation::{self, Relocation};
 use crate::raft::meta::command;
 
-/// See the file's head.
 #[derive(Debug)]
 pub struct Running {
     pub(super) execution: Execution,
@@ -65,8 +64,7 @@ pub(super) enum Course {
 impl Running {
     /// All subtasks run, for the first time in this attempt.
     pub(super) fn enter(context: &mut Context, execution: Execution) -> State {
-        let running = command::set_state(&context.job_id, v1::JobState::Running);
-        context.ask(Action::Record(v1::JobState::Running, Box::new(running)));
+        context.record_state(v1::JobState::Running);
         // What has run on may have missed the last words about the checkpoints of the attempt before.
         for request in std::mem::take(&mut context.kept).announcements {
             context.ask(Action::Checkpoint(request));
@@ -267,11 +265,8 @@ impl Running {
         if self.completed_round == 0 || round != self.completed_round + 1 {
             return State::Running(self);
         }
-        give_up_snapshots(
-            context,
-            self.coordinator,
-            "the replay begins its next round",
-        );
+        let why = "the replay begins its next round";
+        give_up_snapshots(context, self.coordinator, why);
         let entry = command::begin_round(&context.job_id, context.attempt, &graph);
         Restarting::with_graph(context, entry, graph)
     }

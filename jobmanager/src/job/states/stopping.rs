@@ -9,7 +9,7 @@ use weir_proto::v1;
 use super::finished::Finished;
 use super::running::{Course, Running, carry_out};
 use super::{
-    Action, Context, Execution, Failure, Hit, Input, State, fail, fail_after_drain, fail_at_end,
+    Context, Execution, Failure, Hit, Input, State, fail, fail_after_drain, fail_at_end,
     give_up_snapshots, stop_failed,
 };
 use crate::checkpoint::coordinator::{Coordinator, Event, Purpose};
@@ -20,7 +20,6 @@ use crate::raft::meta::command;
 /// After the savepoint is committed, subtasks that do not report the end of their data are ended without it.
 const END_TIMEOUT_MS: i64 = 10_000;
 
-/// See the file's head.
 #[derive(Debug)]
 pub struct Stopping {
     pub(super) execution: Execution,
@@ -35,7 +34,7 @@ pub struct Stopping {
 impl Stopping {
     pub(super) fn enter(context: &mut Context, running: Running, stop: Stop) -> State {
         let entry = command::stopping(&context.job_id, &stop.base, &stop.request_id, stop.drain);
-        context.ask(Action::Record(v1::JobState::Stopping, Box::new(entry)));
+        context.record(v1::JobState::Stopping, entry);
         State::Stopping(Self::from(running, stop))
     }
 
