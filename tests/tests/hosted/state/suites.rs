@@ -18,6 +18,7 @@ const SUITES: &[&str] = &[
     "FlinkSuites$Queue",
     "FlinkSuites$QueueEvicting",
     "CacheTest",
+    "PojoTest",
     "PythonThreadsTest",
     "RestoreTest",
     "StateBlobTest",

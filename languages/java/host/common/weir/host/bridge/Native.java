@@ -1,12 +1,14 @@
 package weir.host.bridge;
 
 import weir.host.library.SubjectLookup;
+import weir.host.pojo.PojoPatch;
 
 /** The methods that the {@code jvm} crate registers. A handle names a Rust object. */
 final class Native {
   // This is the first class that an embedded JVM initializes.
   static {
     SubjectLookup.restore();
+    PojoPatch.apply();
   }
 
   private Native() {}

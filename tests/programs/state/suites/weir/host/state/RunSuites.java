@@ -11,6 +11,7 @@ import org.junit.platform.launcher.core.LauncherDiscoveryRequestBuilder;
 import org.junit.platform.launcher.core.LauncherFactory;
 import org.junit.platform.launcher.listeners.SummaryGeneratingListener;
 import org.junit.platform.launcher.listeners.TestExecutionSummary;
+import weir.host.pojo.PojoPatch;
 
 /** Runs the named test classes of this package, and prints a summary for each. */
 public final class RunSuites {
@@ -21,6 +22,7 @@ public final class RunSuites {
   private RunSuites() {}
 
   public static void main(String[] classes) {
+    PojoPatch.apply();
     long failed = Arrays.stream(classes).filter(name -> !run(name)).count();
     System.exit(failed == 0 ? 0 : 1);
   }
