@@ -12,6 +12,7 @@ import org.apache.flink.api.common.state.MapStateDescriptor;
 import org.apache.flink.api.common.state.ValueState;
 import org.apache.flink.api.common.state.ValueStateDescriptor;
 import org.apache.flink.api.common.typeinfo.Types;
+import org.apache.flink.api.java.tuple.Tuple3;
 import org.apache.flink.streaming.api.datastream.DataStream;
 import org.apache.flink.streaming.api.datastream.KeyedStream;
 import org.apache.flink.streaming.api.environment.StreamExecutionEnvironment;
@@ -19,7 +20,8 @@ import org.apache.flink.streaming.api.functions.sink.v2.DiscardingSink;
 import org.apache.flink.streaming.api.windowing.assigners.SlidingEventTimeWindows;
 
 /**
- * The jobs of the benchmark. Arguments: {@code stateless|value|map|window KEYS WARM_UP_ROWS ROWS}.
+ * The jobs of the benchmark. Arguments: {@code stateless|tuples|value|map|window KEYS WARM_UP_ROWS
+ * ROWS}.
  *
  * <p>The job appends the CPU time of its process after the warm-up and after the final checkpoint,
  * and a checksum of its output, to the file in the system property {@code measurements}.
@@ -38,16 +40,17 @@ public class Workloads {
     env.setParallelism(1);
     env.enableCheckpointing(10_000);
     env.getConfig().enableObjectReuse();
-    KeyedStream<Sale, Long> sales =
+    DataStream<Sale> source =
         env.fromSequence(0, warmUp + Long.parseLong(args[3]) - 1)
             .map(number -> sale(number, keys, warmUp))
             .assignTimestampsAndWatermarks(
                 WatermarkStrategy.<Sale>forMonotonousTimestamps()
-                    .withTimestampAssigner((sale, previous) -> sale.time))
-            .keyBy(sale -> sale.key, Types.LONG);
+                    .withTimestampAssigner((sale, previous) -> sale.time));
+    KeyedStream<Sale, Long> sales = source.keyBy(sale -> sale.key, Types.LONG);
     DataStream<Sale> results =
         switch (args[0]) {
           case "stateless" -> sales.filter(sale -> sale.amount > 10);
+          case "tuples" -> filterAsTuples(source);
           case "value" -> sales.map(new RunningTotal());
           case "map" -> sales.map(new TotalsByCategory());
           case "window" ->
@@ -58,6 +61,25 @@ public class Workloads {
         };
     results.map(new Checksum()).sinkTo(new DiscardingSink<>());
     env.execute(args[0]);
+  }
+
+  /** Both engines use the same serializer for tuples, so this compares their exchanges. */
+  private static DataStream<Sale> filterAsTuples(DataStream<Sale> sales) {
+    return sales
+        .map(
+            sale -> Tuple3.of(sale.key, sale.time, sale.amount),
+            Types.<Tuple3<Long, Long, Long>>TUPLE(Types.LONG, Types.LONG, Types.LONG))
+        .keyBy(tuple -> tuple.f0, Types.LONG)
+        .filter(tuple -> tuple.f2 > 10)
+        .map(Workloads::fromTuple);
+  }
+
+  private static Sale fromTuple(Tuple3<Long, Long, Long> tuple) {
+    Sale sale = new Sale();
+    sale.key = tuple.f0;
+    sale.time = tuple.f1;
+    sale.amount = tuple.f2;
+    return sale;
   }
 
   private static Sale sale(long number, long keys, long warmUp) {

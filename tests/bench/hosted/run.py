@@ -39,6 +39,7 @@ class Workload:
 
 WORKLOADS = {
     "stateless": Workload("stateless", 100_000, 20_000_000, 30_000_000),
+    "stateless-tuples": Workload("tuples", 100_000, 20_000_000, 30_000_000),
     "keyed-state": Workload("value", 100_000, 3_000_000, 10_000_000),
     "sliding-window": Workload("window", 10_000, 2_000_000, 10_000_000),
     "cache-misses": Workload("value", 20_000_000, 2_000_000, 10_000_000),
