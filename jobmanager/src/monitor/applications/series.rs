@@ -71,11 +71,16 @@ impl ApplicationSeries {
         let mut labels = vec![("application".to_owned(), self.application.clone())];
         labels.extend(label.clone().map(|(key, value)| (key.to_owned(), value)));
         // Prometheus rejects the whole page if two keys give the same label.
-        let tags = self.tags.iter().map(|(key, value)| {
+        let mut tags = BTreeMap::new();
+        for (key, value) in &self.tags {
             let key = key.replace(|letter: char| !letter.is_ascii_alphanumeric(), "_");
-            (format!("tag_{key}"), value.clone())
-        });
-        labels.extend(BTreeMap::from_iter(tags));
+            let mut label = format!("tag_{key}");
+            while tags.get(&label).is_some_and(|taken| taken != value) {
+                label.push('_');
+            }
+            tags.insert(label, value.clone());
+        }
+        labels.extend(tags);
         gauge!(*name, &labels)
     }
 
