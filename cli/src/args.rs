@@ -5,7 +5,6 @@ mod properties;
 pub mod settings;
 
 use std::fmt::Display;
-use std::io::{self, Write};
 use std::ops::Deref;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -18,6 +17,7 @@ use weir_application::spec::Environment;
 use weir_common::units::parse_duration_ms;
 use weir_proto::v1;
 
+use crate::output::terminal::print;
 pub use program::{PlanProgramArgs, ProgramArgs};
 pub use properties::{check_used, set_property};
 
@@ -52,9 +52,8 @@ pub struct Shared {
 /// Splits the KEY=VALUE arguments of a flag.
 pub fn key_values(flag: &str, items: &[String]) -> anyhow::Result<Vec<(String, String)>> {
     let split = |item: &String| {
-        let (key, value) = item
-            .split_once('=')
-            .with_context(|| format!("{flag} {item}: expected KEY=VALUE"))?;
+        let pair = item.split_once('=');
+        let (key, value) = pair.with_context(|| format!("{flag} {item}: expected KEY=VALUE"))?;
         Ok((key.trim().to_owned(), value.trim().to_owned()))
     };
     items.iter().map(split).collect()
@@ -138,26 +137,22 @@ pub enum OutputFormat {
 
 impl OutputFormat {
     /// Writes a result to standard output, in this one of its two forms.
-    pub fn print<T: Display, J: Display>(
-        self,
-        text: impl FnOnce() -> T,
-        json: impl FnOnce() -> J,
-    ) -> io::Result<()> {
+    pub fn print(self, text: impl Display, json: impl Display) -> anyhow::Result<()> {
         match self {
-            Self::Text => writeln!(io::stdout(), "{}", text()),
-            Self::Json => writeln!(io::stdout(), "{}", json()),
+            Self::Text => print(text),
+            Self::Json => print(json),
         }
     }
 
     /// Likewise for a list, which has one line of JSON for each item.
     pub fn print_each(
         self,
-        text: impl FnOnce() -> String,
-        mut objects: impl Iterator<Item = serde_json::Value>,
-    ) -> io::Result<()> {
+        text: impl Display,
+        objects: impl IntoIterator<Item = serde_json::Value>,
+    ) -> anyhow::Result<()> {
         match self {
-            Self::Text => writeln!(io::stdout(), "{}", text()),
-            Self::Json => objects.try_for_each(|object| writeln!(io::stdout(), "{object}")),
+            Self::Text => print(text),
+            Self::Json => objects.into_iter().try_for_each(print),
         }
     }
 }
@@ -182,10 +177,10 @@ pub struct JobManagers {
 
 impl JobManagers {
     /// An environment's job managers take precedence over the variable, but not over the flag.
-    pub fn use_environment(&mut self, environment: &Environment) {
-        if let Some(listed) = &environment.jobmanager {
-            self.default = addresses(listed);
-        }
+    pub fn in_environment(&self, environment: Option<&Environment>) -> Vec<String> {
+        let listed = environment.and_then(|environment| environment.jobmanager.as_deref());
+        let listed = listed.filter(|_| self.jobmanager.is_empty());
+        listed.map_or_else(|| self.to_vec(), addresses)
     }
 }
 
@@ -295,12 +290,9 @@ pub struct JobCommand {
     pub cluster: ClusterCommand,
 }
 
-#[derive(Debug, Clone, Args)]
-pub struct NameArgs {
-    /// Name of the application.
-    pub name: String,
-    #[command(flatten)]
-    pub cluster: ClusterCommand,
+/// For a request, in which 0 means the default.
+pub fn millis(duration: Option<Duration>) -> u64 {
+    duration.map_or(0, |duration| duration.as_millis().max(1) as u64)
 }
 
 /// A number without a unit means seconds.

@@ -13,13 +13,14 @@ pub mod worker;
 
 use weir_common::config::Config;
 
+use crate::process::Interrupts;
+pub use args::ClusterAction;
 use args::TaskManagerAction;
-pub use args::{ClusterAction, JobManagerCommand, TaskManagerCommand};
 
 pub async fn run(config: Config, action: ClusterAction) -> anyhow::Result<()> {
     match action {
         ClusterAction::Jobmanager(command) => match command.change {
-            None => roles::job_manager(config).await,
+            None => roles::job_manager(config, None, "", Interrupts::catch()?).await,
             Some(change) => members::run(&config, change).await,
         },
         ClusterAction::Taskmanager(command) => match command.action {

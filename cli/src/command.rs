@@ -13,8 +13,8 @@ use weir_sql::SessionOptions;
 
 use crate::app::{AppCommand, ProjectCommand, TestArgs};
 use crate::args::{EnvironmentArg, PlanProgramArgs, Shared, SqlCommand, VERSION, key_values};
+use crate::cluster::ClusterAction;
 use crate::cluster::serve::{self, ServeArgs};
-use crate::cluster::{ClusterAction, JobManagerCommand, TaskManagerCommand};
 use crate::code::flink::FlinkCommand;
 use crate::develop::infer::InferArgs;
 use crate::develop::session::SessionArgs;
@@ -84,35 +84,18 @@ pub enum Command {
 
 impl Command {
     fn starts_task_manager(&self) -> bool {
-        matches!(
-            self,
-            Self::Cluster(ClusterAction::Taskmanager(TaskManagerCommand {
-                action: None
-            }))
-        )
+        matches!(self, Self::Cluster(ClusterAction::Taskmanager(role)) if role.action.is_none())
     }
 
     /// Whether this process plans or runs jobs itself.
     fn uses_job_defaults(&self) -> bool {
-        matches!(
-            self,
-            Self::Sql(_)
-                | Self::Session(_)
-                | Self::Test(_)
-                | Self::App {
-                    command: AppCommand::Preview(_),
-                    ..
-                }
-        ) || matches!(self, Self::Job(JobAction::Plan(_)))
-            || matches!(self, Self::Job(JobAction::Run(command)) if command.local)
-            || matches!(
-                self,
-                Self::Cluster(ClusterAction::Jobmanager(JobManagerCommand {
-                    change: None,
-                    ..
-                }))
-            )
-            || self.starts_task_manager()
+        match self {
+            Self::Sql(_) | Self::Session(_) | Self::Test(_) | Self::Job(JobAction::Plan(_)) => true,
+            Self::App { command, .. } => matches!(command, AppCommand::Preview(_)),
+            Self::Job(JobAction::Run(command)) => command.local,
+            Self::Cluster(ClusterAction::Jobmanager(role)) => role.change.is_none(),
+            _ => self.starts_task_manager(),
+        }
     }
 
     /// Whether the engine runs in this process while a prompt or a result is on the screen.
@@ -121,17 +104,9 @@ impl Command {
             Self::Job(JobAction::Run(command)) => {
                 command.local || crate::code::program::kind_of(&command.file).is_some()
             }
-            _ => matches!(
-                self,
-                Self::Infer(_)
-                    | Self::Test(_)
-                    | Self::App {
-                        command: AppCommand::Preview(_),
-                        ..
-                    }
-                    | Self::Sql(_)
-                    | Self::Session(_)
-            ),
+            Self::App { command, .. } => matches!(command, AppCommand::Preview(_)),
+            Self::Infer(_) | Self::Test(_) | Self::Sql(_) | Self::Session(_) => true,
+            _ => false,
         }
     }
 }

@@ -3,6 +3,7 @@
 mod shared;
 
 use std::collections::BTreeSet;
+use std::ffi::OsStr;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -53,9 +54,10 @@ impl Project {
     /// Like [`Self::find`], without `shared` and `applications`, so that a mistake in them keeps nobody from a rollback.
     pub fn find_file(start: &Path, chosen: Option<&str>) -> anyhow::Result<Option<Self>> {
         let Some(root) = root_of(start) else {
+            let remedy = misnamed(start).map_or_default(|remedy| format!("; {remedy}"));
             ensure!(
                 chosen.is_none(),
-                "--env needs a project, but there is no {FILE_NAME} at or above '{}'",
+                "--env needs a project, but there is no {FILE_NAME} at or above '{}'{remedy}",
                 start.display()
             );
             return Ok(None);
@@ -63,12 +65,10 @@ impl Project {
         // Messages have relative paths where the working directory is in the project.
         let here = std::env::current_dir().unwrap_or_default();
         let upward = |below: &Path| below.iter().map(|_| "..").collect::<PathBuf>();
-        let path = here
-            .strip_prefix(&root)
-            .map_or(root.clone(), upward)
-            .join(FILE_NAME);
-        let content = text::read(&path);
-        let content = content.with_context(|| format!("cannot read {}", path.display()))?;
+        let directory = here.strip_prefix(&root).map_or(root.clone(), upward);
+        let path = directory.join(FILE_NAME);
+        let content =
+            text::read(&path).with_context(|| format!("cannot read {}", path.display()))?;
         let file = ProjectFile::from_yaml(&content).map_err(|error| in_file(&path, &error))?;
         let environment = match chosen.map(|name| (name, file.environments.get(name))) {
             None => Environment::default(),
@@ -121,6 +121,21 @@ impl Project {
         Ok(files)
     }
 
+    /// A warning for each file that is no application only because it ends in `.yml`.
+    pub fn overlooked(&self) -> anyhow::Result<Vec<String>> {
+        let patterns = self.file.applications.iter();
+        let patterns =
+            patterns.filter_map(|text| Some(text.strip_suffix("*.yaml")?.to_owned() + "*.yml"));
+        let mut files = self.expand("applications", &Vec::from_iter(patterns), false)?;
+        files.retain(|path| !self.has_application(path));
+        let remedy = "is ignored; rename it to .yaml, or list it under 'applications'";
+        Ok(Vec::from_iter(
+            files
+                .iter()
+                .map(|path| format!("{} {remedy}", path.display())),
+        ))
+    }
+
     /// The files beside which the jars and Python files of shared definitions are looked up.
     pub fn files(&self) -> Vec<PathBuf> {
         [&self.shared.files[..], std::slice::from_ref(&self.path)].concat()
@@ -161,11 +176,8 @@ impl Project {
         let is_unknown = problem.message == format!("unknown table '{name}'");
         let created = self.shared.all.iter().flat_map(|shared| &shared.creates);
         if !places.is_empty() {
-            let order = if is_unknown {
-                ", which must come earlier in 'init'"
-            } else {
-                ""
-            };
+            let order = is_unknown.then_some(", which must come earlier in 'init'");
+            let order = order.unwrap_or_default();
             text += &format!(" ('{name}' is defined in {}{order})", places.join(" and "));
         } else if is_unknown
             && let Some(nearest) = weir_sql::nearest(name, created.map(|(_, name)| name.as_str()))
@@ -201,14 +213,10 @@ impl Project {
     /// The defaults with [`NAME_PROPERTY`], overridden by the file and then by the environment.
     pub fn apply_to(&self, file: &ApplicationFile) -> Result<ApplicationFile, SpecError> {
         let mut defaults = self.file.defaults.clone().unwrap_or_default();
-        let name = self
-            .environment
-            .full_name(file.name.as_deref().unwrap_or("sql"));
-        let built_in = defaults
-            .properties
-            .entry("application".to_owned())
-            .or_default();
-        built_in.entry("name".to_owned()).or_insert(name);
+        let name = file.name.as_deref().unwrap_or("sql");
+        let group = defaults.properties.entry("application".to_owned());
+        let built_in = group.or_default().entry("name".to_owned());
+        built_in.or_insert(self.environment.full_name(name));
         let mut merged = (defaults.overridden(file)?).overridden(&self.environment.fields)?;
         if let Some(name) = &file.name {
             if let Some(fields) = self.environment.applications.get(name) {
@@ -250,6 +258,19 @@ pub fn fit_properties(
     }
 }
 
+/// A warning for each `${key}` in a string literal that is the key of a property. It may also be part of a template.
+pub fn ungrouped_references(script: &str, properties: &Properties) -> Vec<String> {
+    // With a group in front, they are found like the others.
+    let found = property_references(&script.replace("${", "${_."));
+    let warning = |name: String| {
+        let (_, key) = name.rsplit_once('.')?;
+        (name != NAME_PROPERTY && found.contains(&format!("_.{key}"))).then(|| {
+            format!("'${{{key}}}' stays literal text, because it names no group; did you mean '${{{name}}}'?")
+        })
+    };
+    Vec::from_iter(property_names(properties).into_iter().filter_map(warning))
+}
+
 /// Each as `group.key`.
 pub fn property_names(properties: &Properties) -> BTreeSet<String> {
     let groups = properties.iter();
@@ -267,8 +288,7 @@ pub fn is_test(path: &Path) -> bool {
 pub fn default_name(root: &Path) -> String {
     let name = root
         .file_name()
-        .unwrap_or("weir".as_ref())
-        .to_string_lossy();
+        .map_or("weir".into(), OsStr::to_string_lossy);
     let is_other = |letter: char| !letter.is_ascii_alphanumeric() && !"_.".contains(letter);
     name.replace(is_other, "-").chars().take(64).collect()
 }
@@ -286,13 +306,20 @@ pub fn root_of(start: &Path) -> Option<PathBuf> {
         metadata.is_ok_and(|metadata| metadata.permissions().mode() & STICKY == 0)
     };
     let is_root = |root: &&Path| root.join(FILE_NAME).exists() && is_private(root);
-    real(directory)
-        .ancestors()
-        .find(is_root)
-        .map(Path::to_owned)
+    Some(real(directory).ancestors().find(is_root)?.to_owned())
 }
 
-fn real(path: &Path) -> PathBuf {
+/// The remedy if the project file has the wrong extension.
+pub fn misnamed(start: &Path) -> Option<String> {
+    let start = std::path::absolute(start).ok()?;
+    let mut files = start.ancestors().map(|root| root.join("weir-project.yml"));
+    Some(format!(
+        "rename {}",
+        files.find(|file| file.exists())?.display()
+    ))
+}
+
+pub fn real(path: &Path) -> PathBuf {
     path.canonicalize().unwrap_or_else(|_| path.to_owned())
 }
 
@@ -337,5 +364,43 @@ mod tests {
         let error = project.expand("init", &["aps/*".to_owned()], true);
         let error = error.unwrap_err().to_string();
         assert!(error.contains("'aps/*' matches no file"), "{error}");
+    }
+
+    #[test]
+    fn a_key_without_its_group_gets_a_warning() {
+        let file =
+            ApplicationFile::from_yaml("properties: {a: {b: 1, c: 2}, application: {name: d}}");
+        let script = "SELECT 'x${b}', '${a.c}', 'Dear ${name} ${other}' -- '${c}'";
+        assert_eq!(
+            ungrouped_references(script, &file.unwrap().properties),
+            ["'${b}' stays literal text, because it names no group; did you mean '${a.b}'?"]
+        );
+    }
+
+    #[test]
+    fn files_that_end_in_yml_are_named() {
+        let directory = tempfile::tempdir().unwrap();
+        let root = real(directory.path());
+        std::fs::create_dir(root.join("apps")).unwrap();
+        for name in ["a.yaml", "b.yml", "c.yml", "a.test.yml"] {
+            std::fs::write(root.join("apps").join(name), "").unwrap();
+        }
+        let misnamed = root.join("weir-project.yml");
+        std::fs::write(&misnamed, "applications: [apps/*.yaml, apps/c.yml]").unwrap();
+        let error = Project::find(&root, Some("prod")).unwrap_err().to_string();
+        assert!(
+            error.ends_with(&format!("; rename {}", misnamed.display())),
+            "{error}"
+        );
+        std::fs::rename(misnamed, root.join(FILE_NAME)).unwrap();
+        let warnings = Project::find(&root, None)
+            .unwrap()
+            .unwrap()
+            .overlooked()
+            .unwrap();
+        assert!(
+            matches!(&warnings[..], [only] if only.contains("b.yml is ignored")),
+            "{warnings:?}"
+        );
     }
 }

@@ -7,9 +7,11 @@ use weir_common::problem::Problem;
 use weir_proto::v1;
 use weir_session::Cluster;
 
-use crate::args::ClusterCommand;
-use crate::client::connect;
+use crate::args::{JobManagers, OutputFormat};
+use crate::client::inspect::Subject;
+use crate::client::{connect, given_or_configured};
 use crate::output::errors::problem_of;
+use crate::project::Project;
 
 /// How long a call that waits for news stays open.
 pub const LONG_POLL: Duration = Duration::from_secs(1);
@@ -19,11 +21,30 @@ const OUTAGE_LIMIT: Duration = Duration::from_secs(300);
 #[derive(Clone)]
 pub struct Api {
     pub cluster: Cluster,
+    pub addresses: Vec<String>,
+}
+
+/// A command about one application.
+pub struct Command {
+    pub api: Api,
+    pub name: String,
+    pub format: OutputFormat,
+}
+
+impl Command {
+    pub fn subject(self) -> Subject {
+        Subject {
+            cluster: self.api.cluster,
+            format: self.format,
+            application: self.name,
+            job_id: String::new(),
+        }
+    }
 }
 
 macro_rules! calls {
     ($($method:ident($request:ident) -> $response:ident;)*) => {$(
-        pub async fn $method(&mut self, request: v1::$request) -> anyhow::Result<v1::$response> {
+        pub async fn $method(&self, request: v1::$request) -> anyhow::Result<v1::$response> {
             let answer = self.cluster.client.applications().$method(request).await;
             Ok(answer.map_err(Problem::from)?.into_inner())
         }
@@ -31,9 +52,20 @@ macro_rules! calls {
 }
 
 impl Api {
-    pub fn new(config: &Config, cluster: &ClusterCommand) -> anyhow::Result<Self> {
-        let cluster = connect(config, &cluster.jobmanager)?;
-        Ok(Self { cluster })
+    pub fn new(
+        config: &Config,
+        given: &JobManagers,
+        project: Option<&Project>,
+    ) -> anyhow::Result<Self> {
+        let given = given.in_environment(project.map(|project| &project.environment));
+        let addresses = given_or_configured(config, &given);
+        let cluster = connect(config, &addresses)?;
+        Ok(Self { cluster, addresses })
+    }
+
+    pub fn command(&self, name: String, format: OutputFormat) -> Command {
+        let api = self.clone();
+        Command { api, name, format }
     }
 
     calls! {
@@ -61,7 +93,7 @@ impl Api {
         read_logs(ReadLogsRequest) -> ReadLogsResponse;
     }
 
-    pub async fn application(&mut self, name: &str) -> anyhow::Result<v1::GetApplicationResponse> {
+    pub async fn application(&self, name: &str) -> anyhow::Result<v1::GetApplicationResponse> {
         let name = name.to_owned();
         self.get_application(v1::GetApplicationRequest {
             name,
@@ -70,16 +102,16 @@ impl Api {
         .await
     }
 
-    /// `None` if it does not exist.
-    pub async fn find(&mut self, name: &str) -> anyhow::Result<Option<v1::GetApplicationResponse>> {
+    /// Empty if it does not exist.
+    pub async fn find(&self, name: &str) -> anyhow::Result<v1::GetApplicationResponse> {
         match self.application(name).await {
-            Err(error) if is_not_found(&error) => Ok(None),
-            found => found.map(Some),
+            Err(error) if is_not_found(&error) => Ok(Default::default()),
+            found => found,
         }
     }
 
     pub async fn application_with_slots(
-        &mut self,
+        &self,
         name: &str,
     ) -> anyhow::Result<v1::GetApplicationResponse> {
         let request = v1::GetApplicationRequest {
@@ -90,7 +122,7 @@ impl Api {
     }
 
     pub async fn history(
-        &mut self,
+        &self,
         name: &str,
         compare_with: u64,
     ) -> anyhow::Result<v1::GetHistoryResponse> {
@@ -98,7 +130,7 @@ impl Api {
         (self.get_history(v1::GetHistoryRequest { name, compare_with })).await
     }
 
-    pub async fn snapshots(&mut self, name: &str) -> anyhow::Result<Vec<v1::ApplicationSnapshot>> {
+    pub async fn snapshots(&self, name: &str) -> anyhow::Result<Vec<v1::ApplicationSnapshot>> {
         let name = name.to_owned();
         let response = self.list_snapshots(v1::ListSnapshotsRequest { name });
         Ok(response.await?.snapshots)
@@ -106,8 +138,9 @@ impl Api {
 
     /// A client whose calls wait while the service is unreachable, as it is during a restart.
     pub fn through_outage(&self) -> Self {
-        let cluster = Cluster::new(self.cluster.client.clone().waiting_for(OUTAGE_LIMIT));
-        Self { cluster }
+        let mut patient = self.clone();
+        patient.cluster.client = patient.cluster.client.waiting_for(OUTAGE_LIMIT);
+        patient
     }
 }
 

@@ -11,7 +11,8 @@ use weir_common::clock::Clock;
 use weir_proto::v1;
 use weir_proto::v1::restore::Kind;
 
-use crate::args::{ClusterCommand, NameArgs, ProgramArgs, duration, parallelism};
+use crate::args::{ClusterCommand, ProgramArgs, duration, parallelism};
+use crate::client::jobs::absolute;
 use crate::project::Project;
 
 #[derive(Debug, Clone, Subcommand)]
@@ -31,85 +32,62 @@ pub enum AppCommand {
     /// Show an application's status, health, checkpoints and snapshots.
     Status(NameArgs),
     /// Print an application's log, including the rows of print sinks.
-    Logs(LogsArgs),
+    Logs(Named<LogsArgs>),
     /// Show the next rows that an operator emits or a sink receives.
-    Sample {
-        #[command(flatten)]
-        application: NameArgs,
-        #[command(flatten)]
-        args: crate::client::inspect::SampleArgs,
-    },
+    Sample(Named<crate::client::inspect::SampleArgs>),
     /// Show the stacks of an application's JVM and Python workers.
     Stacks(NameArgs),
     /// List the tables of an application's state, or query them with SQL.
-    State(super::state::StateArgs),
+    State(Named<super::state::StateArgs>),
     /// Count the records in an application's dead-letter table by reason, and show the latest.
-    DeadLetters(super::dead_letters::DeadLettersArgs),
+    DeadLetters(Named<super::dead_letters::DeadLettersArgs>),
     /// List an application's versions and operations.
     History(NameArgs),
     /// Print the code of a version.
     #[command(disable_version_flag = true)]
-    Show(ShowArgs),
+    Show(Named<ShowArgs>),
     /// Start an application, by default from its latest state.
-    Start(StartArgs),
+    Start(Named<StartArgs>),
     /// Take a snapshot and stop an application.
-    Stop(StopArgs),
+    Stop(Named<StopArgs>),
     /// Take a snapshot of a running application and print its name.
-    Snapshot(SnapshotArgs),
+    Snapshot(Named<SnapshotArgs>),
     /// List an application's snapshots.
     Snapshots(NameArgs),
     /// Delete one snapshot.
-    DeleteSnapshot(DeleteSnapshotArgs),
+    DeleteSnapshot(Named<DeleteSnapshotArgs>),
     /// List the standalone snapshots of all applications, including deleted ones.
     StandaloneSnapshots(ClusterCommand),
     /// Copy a snapshot to a savepoint in another location, and print its path.
-    ExportSnapshot(ExportSnapshotArgs),
+    ExportSnapshot(Named<ExportSnapshotArgs>),
     /// Change only the parallelism, as a new version.
-    Rescale(RescaleArgs),
+    Rescale(Named<RescaleArgs>),
     /// Set or remove tags, and print the application's tags.
-    Tag(TagArgs),
+    Tag(Named<TagArgs>),
     /// Return to an earlier version.
-    Rollback(RollbackArgs),
+    Rollback(Named<RollbackArgs>),
     /// Move event time back after a future timestamp, keeping all other state.
-    ResetEventTime(super::repair::ResetEventTimeArgs),
+    ResetEventTime(Named<super::repair::ResetEventTimeArgs>),
     /// Leave out one record of a source, keeping the state.
-    SkipRecord(super::repair::SkipRecordArgs),
+    SkipRecord(Named<super::repair::SkipRecordArgs>),
     /// Stop an application and delete it with its state and snapshots.
-    Delete(DeleteArgs),
+    Delete(Named<DeleteArgs>),
 }
 
-impl AppCommand {
-    /// The name of the application and its cluster. `None` for a command that takes a file.
-    pub fn target(&mut self) -> Option<(Option<&mut String>, &mut ClusterCommand)> {
-        let target = match self {
-            Self::Deploy(_) | Self::Diff(_) | Self::Preview(_) | Self::Import(_) => return None,
-            Self::List(cluster) | Self::StandaloneSnapshots(cluster) => {
-                return Some((None, cluster));
-            }
-            Self::CancelBackfill(target)
-            | Self::Status(target)
-            | Self::Stacks(target)
-            | Self::History(target)
-            | Self::Snapshots(target) => target,
-            Self::Sample { application, .. } => application,
-            Self::State(args) => &mut args.application,
-            Self::DeadLetters(args) => &mut args.application,
-            Self::Logs(args) => &mut args.target,
-            Self::Show(args) => &mut args.target,
-            Self::Start(args) => &mut args.target,
-            Self::Stop(args) => &mut args.target,
-            Self::Snapshot(args) => &mut args.target,
-            Self::DeleteSnapshot(args) => &mut args.target,
-            Self::ExportSnapshot(args) => &mut args.target,
-            Self::Rescale(args) => &mut args.target,
-            Self::Tag(args) => &mut args.target,
-            Self::Rollback(args) => &mut args.target,
-            Self::ResetEventTime(args) => &mut args.target,
-            Self::SkipRecord(args) => &mut args.target,
-            Self::Delete(args) => &mut args.target,
-        };
-        Some((Some(&mut target.name), &mut target.cluster))
-    }
+#[derive(Debug, Clone, Args)]
+pub struct NameArgs {
+    /// Name of the application.
+    pub name: String,
+    #[command(flatten)]
+    pub cluster: ClusterCommand,
+}
+
+#[derive(Debug, Clone, Args)]
+pub struct Named<T: Args> {
+    #[command(flatten)]
+    pub target: NameArgs,
+    #[command(flatten)]
+    pub args: T,
 }
 
 #[derive(Debug, Clone, Args)]
@@ -155,10 +133,7 @@ impl RestoreArgs {
             (_, Some(path)) => {
                 // An unset shell variable must not mean the working directory.
                 anyhow::ensure!(!path.is_empty(), "--from-savepoint is empty");
-                (
-                    Kind::Savepoint,
-                    crate::client::jobs::absolute(Some(path.clone()))?,
-                )
+                (Kind::Savepoint, absolute(Some(path.as_str()))?)
             }
             _ if self.no_state => (Kind::None, String::new()),
             _ => match &self.from_standalone_snapshot {
@@ -282,8 +257,6 @@ pub struct Overrides {
 
 #[derive(Debug, Clone, Args)]
 pub struct LogsArgs {
-    #[command(flatten)]
-    pub target: NameArgs,
     /// Keep printing new lines until Ctrl-C.
     #[arg(short, long)]
     pub follow: bool,
@@ -294,8 +267,6 @@ pub struct LogsArgs {
 
 #[derive(Debug, Clone, Args)]
 pub struct ShowArgs {
-    #[command(flatten)]
-    pub target: NameArgs,
     /// The version. Default: the current one.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub version: Option<u64>,
@@ -304,8 +275,6 @@ pub struct ShowArgs {
 #[derive(Debug, Clone, Args)]
 pub struct StartArgs {
     #[command(flatten)]
-    pub target: NameArgs,
-    #[command(flatten)]
     pub restore: RestoreArgs,
     #[command(flatten)]
     pub wait: WaitArgs,
@@ -313,8 +282,6 @@ pub struct StartArgs {
 
 #[derive(Debug, Clone, Args)]
 pub struct StopArgs {
-    #[command(flatten)]
-    pub target: NameArgs,
     /// Take no snapshot, and cancel the operation in progress. The latest checkpoint is kept.
     #[arg(long)]
     pub force: bool,
@@ -327,8 +294,6 @@ pub struct StopArgs {
 
 #[derive(Debug, Clone, Args)]
 pub struct SnapshotArgs {
-    #[command(flatten)]
-    pub target: NameArgs,
     /// Name of the new snapshot. Default: generated.
     pub snapshot: Option<String>,
     /// Let the snapshot outlive the application, and let other applications start from it.
@@ -340,8 +305,6 @@ pub struct SnapshotArgs {
 
 #[derive(Debug, Clone, Args)]
 pub struct DeleteSnapshotArgs {
-    #[command(flatten)]
-    pub target: NameArgs,
     /// Name of the snapshot.
     pub snapshot: String,
     /// Do not ask for confirmation on a terminal.
@@ -353,8 +316,6 @@ pub struct DeleteSnapshotArgs {
 
 #[derive(Debug, Clone, Args)]
 pub struct ExportSnapshotArgs {
-    #[command(flatten)]
-    pub target: NameArgs,
     /// Name of the snapshot.
     pub snapshot: String,
     /// An s3:// URL or a directory of the job manager, in which the savepoint is created.
@@ -375,8 +336,6 @@ pub enum SavepointType {
 
 #[derive(Debug, Clone, Args)]
 pub struct RescaleArgs {
-    #[command(flatten)]
-    pub target: NameArgs,
     /// The new parallelism.
     #[arg(long, value_name = "N", value_parser = parallelism())]
     pub parallelism: u32,
@@ -386,8 +345,6 @@ pub struct RescaleArgs {
 
 #[derive(Debug, Clone, Args)]
 pub struct TagArgs {
-    #[command(flatten)]
-    pub target: NameArgs,
     /// Tags to set.
     #[arg(value_name = "KEY=VALUE", value_parser = tag)]
     pub tags: Vec<(String, String)>,
@@ -403,8 +360,6 @@ fn tag(text: &str) -> Result<(String, String), String> {
 
 #[derive(Debug, Clone, Args)]
 pub struct RollbackArgs {
-    #[command(flatten)]
-    pub target: NameArgs,
     /// Version to return to. Default: the last one with different code that worked.
     #[arg(long, value_name = "VERSION", value_parser = clap::value_parser!(u64).range(1..))]
     pub to: Option<u64>,
@@ -427,8 +382,6 @@ pub struct RollbackArgs {
 
 #[derive(Debug, Clone, Args)]
 pub struct DeleteArgs {
-    #[command(flatten)]
-    pub target: NameArgs,
     /// Do not ask for confirmation on a terminal.
     #[arg(short, long)]
     pub yes: bool,

@@ -1,15 +1,13 @@
 //! What `weir app` says about a backfill, and `weir app cancel-backfill`.
 
 use serde_json::json;
-use weir_common::config::Config;
 use weir_proto::v1;
 use weir_proto::v1::application_operation::Status;
 use weir_proto::v1::edit_verdict::Kind;
 use weir_status::application as json;
 
-use super::api::Api;
+use super::api::Command;
 use super::text;
-use crate::args::NameArgs;
 
 pub fn is_in_progress(operation: &v1::ApplicationOperation) -> bool {
     operation.backfill && operation.status() == Status::InProgress
@@ -35,9 +33,12 @@ pub fn plan_or_hint(
     lines
 }
 
-pub async fn cancel(config: &Config, args: NameArgs) -> anyhow::Result<()> {
-    let NameArgs { name, cluster } = args;
-    let mut api = Api::new(config, &cluster)?;
+/// [`plan_or_hint`] for a deployment.
+pub fn of_deployment(response: &v1::DeployApplicationResponse, verb: &str) -> Vec<String> {
+    plan_or_hint(response.verdict.as_ref(), response.backfill.as_ref(), verb)
+}
+
+pub async fn cancel(Command { api, name, format }: Command) -> anyhow::Result<()> {
     // With the ID, the call can be repeated after a change of leader.
     let latest = api.application(&name).await?.operation;
     let backfill = latest.filter(is_in_progress);
@@ -50,7 +51,7 @@ pub async fn cancel(config: &Config, args: NameArgs) -> anyhow::Result<()> {
     let headline = text::headline(&summary.unwrap_or_default());
     let fields = json!({ "name": name, "operation": operation.as_ref().map(json::operation) });
     let result = text::result(&operation.unwrap_or_default());
-    Ok((cluster.format).print(|| format!("{headline}, backfill {result}"), || fields)?)
+    format.print(format!("{headline}, backfill {result}"), fields)
 }
 
 #[cfg(test)]

@@ -1,24 +1,19 @@
 //! The commands that start an operation on an existing application.
 
-use std::io::{Write, stdout};
-
 use serde_json::json;
-use weir_common::config::Config;
 use weir_common::problem::ErrorCode;
 use weir_proto::v1;
 use weir_status::application as json;
 
-use super::api::{Api, request_id};
+use super::api::{Command, request_id};
 use super::args::{DeleteArgs, RescaleArgs, SnapshotArgs, StartArgs, StopArgs, TagArgs};
 use super::text;
-use super::wait::{Command, has_succeeded};
-use crate::args::NameArgs;
+use super::wait::has_succeeded;
 use crate::args::OutputFormat;
-use crate::output::errors::problem_of;
-use crate::output::terminal::{confirm, confirm_deletion, notice, printable};
+use crate::output::errors::code_of;
+use crate::output::terminal::{confirm, confirm_deletion, notice, print, printable};
 
-pub async fn start(config: &Config, args: StartArgs) -> anyhow::Result<()> {
-    let mut command = Command::new(config, args.target, args.wait)?;
+pub async fn start(command: Command, args: StartArgs) -> anyhow::Result<()> {
     let request = v1::StartApplicationRequest {
         name: command.name.clone(),
         request_id: request_id(),
@@ -29,11 +24,10 @@ pub async fn start(config: &Config, args: StartArgs) -> anyhow::Result<()> {
     if response.operation.is_none() {
         notice(&format!("{} has already been started.", command.name));
     }
-    command.complete(response.operation).await
+    command.complete(response.operation, &args.wait).await
 }
 
-pub async fn stop(config: &Config, args: StopArgs) -> anyhow::Result<()> {
-    let mut command = Command::new(config, args.target, args.wait)?;
+pub async fn stop(command: Command, args: StopArgs) -> anyhow::Result<()> {
     let request = v1::StopApplicationRequest {
         name: command.name.clone(),
         request_id: request_id(),
@@ -45,17 +39,14 @@ pub async fn stop(config: &Config, args: StopArgs) -> anyhow::Result<()> {
     if response.operation.is_none() {
         notice(&format!("{} is not running.", command.name));
     }
-    command.complete(response.operation).await
+    command.complete(response.operation, &args.wait).await
 }
 
-pub async fn delete(config: &Config, args: DeleteArgs) -> anyhow::Result<()> {
+pub async fn delete(command: Command, args: DeleteArgs) -> anyhow::Result<()> {
     let may_ask = !args.yes && !args.keep_snapshots && !args.wait.no_wait;
-    let mut command = Command::new(config, args.target, args.wait)?;
     // The deletion reports any error.
     let details = command.api.application_with_slots(&command.name).await;
-    let is_missing = details.as_ref().is_err_and(|error| {
-        problem_of(error).is_some_and(|problem| problem.code == ErrorCode::NoApplication)
-    });
+    let is_missing = details.as_ref().err().and_then(code_of) == Some(ErrorCode::NoApplication);
     if !args.yes && !is_missing {
         let lost = if args.keep_snapshots {
             "its versions"
@@ -81,13 +72,9 @@ pub async fn delete(config: &Config, args: DeleteArgs) -> anyhow::Result<()> {
         drop_replication_slots: drops_slots,
         precondition: None,
     };
-    let is_running = |error: &anyhow::Error| {
-        drops_slots
-            && problem_of(error).is_some_and(|problem| problem.code == ErrorCode::WrongStatus)
-    };
     let response = match command.api.delete_application(request.clone()).await {
         // The server checks this last, so no other refusal follows the stop.
-        Err(error) if is_running(&error) => {
+        Err(error) if drops_slots && code_of(&error) == Some(ErrorCode::WrongStatus) => {
             let stop = v1::StopApplicationRequest {
                 name: command.name.clone(),
                 request_id: request_id(),
@@ -95,12 +82,12 @@ pub async fn delete(config: &Config, args: DeleteArgs) -> anyhow::Result<()> {
                 ..Default::default()
             };
             let operation = command.api.stop_application(stop).await?.operation;
-            command.follow(operation).await?;
+            command.follow(operation, &args.wait).await?;
             command.api.delete_application(request).await?
         }
         response => response?,
     };
-    command.complete(response.operation).await?;
+    command.complete(response.operation, &args.wait).await?;
     for name in names.iter().filter(|_| !drops_slots) {
         notice(&format!(
             "PostgreSQL keeps its log for replication slot {name} until you run: SELECT pg_drop_replication_slot('{name}');"
@@ -109,8 +96,7 @@ pub async fn delete(config: &Config, args: DeleteArgs) -> anyhow::Result<()> {
     Ok(())
 }
 
-pub async fn rescale(config: &Config, args: RescaleArgs) -> anyhow::Result<()> {
-    let mut command = Command::new(config, args.target, args.wait)?;
+pub async fn rescale(command: Command, args: RescaleArgs) -> anyhow::Result<()> {
     let request = v1::RescaleApplicationRequest {
         name: command.name.clone(),
         request_id: request_id(),
@@ -122,12 +108,11 @@ pub async fn rescale(config: &Config, args: RescaleArgs) -> anyhow::Result<()> {
     if response.operation.is_none() {
         notice(&format!("{} already has this parallelism.", command.name));
     }
-    command.complete(response.operation).await
+    command.complete(response.operation, &args.wait).await
 }
 
-pub async fn tag(config: &Config, args: TagArgs) -> anyhow::Result<()> {
-    let NameArgs { name, cluster } = args.target;
-    let mut api = Api::new(config, &cluster)?;
+pub async fn tag(command: Command, args: TagArgs) -> anyhow::Result<()> {
+    let Command { api, name, format } = command;
     if !args.tags.is_empty() || !args.remove.is_empty() {
         let request = v1::UpdateMetadataRequest {
             name: name.clone(),
@@ -137,28 +122,16 @@ pub async fn tag(config: &Config, args: TagArgs) -> anyhow::Result<()> {
         };
         api.update_metadata(request).await?;
     }
-    let tags = api
-        .application(&name)
-        .await?
-        .application
-        .unwrap_or_default()
-        .tags;
-    if cluster.format == OutputFormat::Json {
-        return Ok(writeln!(
-            stdout(),
-            "{}",
-            json!({ "name": name, "tags": tags })
-        )?);
+    let summary = api.application(&name).await?.application;
+    let tags = summary.unwrap_or_default().tags;
+    if format == OutputFormat::Json {
+        return print(json!({ "name": name, "tags": tags }));
     }
-    for (key, value) in tags {
-        writeln!(stdout(), "{key}={value}")?;
-    }
-    Ok(())
+    tags.iter()
+        .try_for_each(|(key, value)| print(format!("{key}={value}")))
 }
 
-pub async fn snapshot(config: &Config, args: SnapshotArgs) -> anyhow::Result<()> {
-    let format = args.target.cluster.format;
-    let mut command = Command::new(config, args.target, args.wait)?;
+pub async fn snapshot(command: Command, args: SnapshotArgs) -> anyhow::Result<()> {
     let request = v1::CreateSnapshotRequest {
         name: command.name.clone(),
         request_id: request_id(),
@@ -167,11 +140,11 @@ pub async fn snapshot(config: &Config, args: SnapshotArgs) -> anyhow::Result<()>
         ..Default::default()
     };
     let response = command.api.create_snapshot(request).await?;
-    let operation = command.follow(response.operation).await?;
+    let operation = command.follow(response.operation, &args.wait).await?;
     let mut snapshot = None;
     if let Some(operation) = operation.as_ref().filter(|it| has_succeeded(it)) {
-        if format == OutputFormat::Text {
-            return Ok(writeln!(stdout(), "{}", operation.snapshot)?);
+        if command.format == OutputFormat::Text {
+            return print(&operation.snapshot);
         }
         let all = command.api.snapshots(&command.name).await?;
         snapshot = all.into_iter().find(|it| it.name == operation.snapshot);

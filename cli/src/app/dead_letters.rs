@@ -4,20 +4,17 @@ use std::time::Duration;
 
 use clap::Args;
 use serde_json::json;
-use weir_common::config::Config;
 use weir_common::problem::{ErrorCode, Problem};
 use weir_proto::v1;
 
+use super::api::Command;
 use super::text::warn;
-use crate::args::{NameArgs, duration};
-use crate::client::connect;
+use crate::args::{duration, millis};
 use crate::output::listing::{lines, table, time};
 use crate::output::terminal::printable;
 
 #[derive(Debug, Clone, Args)]
 pub struct DeadLettersArgs {
-    #[command(flatten)]
-    pub application: NameArgs,
     /// How many of the latest letters to show, at most 1000 [default: 20].
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     rows: Option<u32>,
@@ -26,17 +23,19 @@ pub struct DeadLettersArgs {
     duration: Option<Duration>,
 }
 
-pub async fn run(config: &Config, args: DeadLettersArgs) -> anyhow::Result<()> {
-    let NameArgs { name, cluster } = args.application;
+pub async fn run(command: Command, args: DeadLettersArgs) -> anyhow::Result<()> {
+    let Command { api, name, format } = command;
     let request = v1::ReadDeadLettersRequest {
         application: name.clone(),
         max_letters: args.rows.unwrap_or(0),
-        duration_ms: args
-            .duration
-            .map_or(0, |limit| limit.as_millis().max(1) as u64),
+        duration_ms: millis(args.duration),
     };
-    let service = connect(config, &cluster.jobmanager)?;
-    let answer = service.client.inspect().read_dead_letters(request).await;
+    let answer = api
+        .cluster
+        .client
+        .inspect()
+        .read_dead_letters(request)
+        .await;
     let mut letters = answer.map_err(Problem::from)?.into_inner();
     check_readable(&name, &letters)?;
     if letters.partial {
@@ -45,9 +44,7 @@ pub async fn run(config: &Config, args: DeadLettersArgs) -> anyhow::Result<()> {
             letters.table
         ));
     }
-    cluster
-        .format
-        .print(|| printable(&text(&letters)), || json(&letters))?;
+    format.print(printable(&text(&letters)), json(&letters))?;
     warn(&letters.warnings);
     Ok(())
 }
@@ -88,6 +85,7 @@ fn text(letters: &v1::ReadDeadLettersResponse) -> String {
         text.extend(lines(counts));
         text.extend([String::new(), "Latest first:".to_owned()]);
     }
+    let indent = format!("\n{:12}", "");
     for letter in &letters.latest {
         let written = letter.written_ms.map(time);
         let note = letter.truncated.then(|| "truncated".to_owned());
@@ -102,10 +100,8 @@ fn text(letters: &v1::ReadDeadLettersResponse) -> String {
         text.push(String::new());
         for (name, value) in fields {
             // Further lines are indented, so that a record cannot pass for another letter.
-            let value = value
-                .as_ref()
-                .map(|value| value.replace('\n', &format!("\n{:12}", "")));
-            text.extend(value.map(|value| format!("  {name:10}{value}")));
+            let indented = value.iter().map(|value| value.replace('\n', &indent));
+            text.extend(indented.map(|value| format!("  {name:10}{value}")));
         }
     }
     text.join("\n")

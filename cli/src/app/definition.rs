@@ -1,6 +1,6 @@
 //! The input of `weir app deploy`: an application file or its code, with its project and the flags that override it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, anyhow};
@@ -20,13 +20,14 @@ use weir_sql::hosting::has_jvm_function;
 use weir_sql::options::current_key;
 
 use super::args::Overrides;
-use super::notebook::{Conversion, Notebook, is_notebook};
+use super::notebook::{Notebook, is_notebook};
 use crate::args::settings;
 use crate::args::{check_used, set_property};
-use crate::code::program::read_properties;
+use crate::code::program::{property_groups, read_properties};
 use crate::code::python::Packer;
+use crate::develop::sql::hosted::Script;
 use crate::output::errors::{in_file, problem_of, reported};
-use crate::project::{Prelude, Project, fit_properties, property_names};
+use crate::project::{Prelude, Project, fit_properties, property_names, ungrouped_references};
 
 const PYTHON_CODE_SETTINGS: [&str; 4] = [
     PYTHON_FILES.key,
@@ -52,7 +53,7 @@ impl Definition {
         config: &Config,
         path: &Path,
         overrides: Overrides,
-        conversion: Conversion,
+        executes: bool,
     ) -> anyhow::Result<Self> {
         let location = path.to_string_lossy();
         let mut definition = Self {
@@ -73,7 +74,7 @@ impl Definition {
             return Ok(definition);
         }
         if is_notebook(path) {
-            return definition.with_notebook(config, path, conversion);
+            return definition.with_notebook(config, path, executes);
         }
         let content = text::read(path).with_context(|| format!("cannot read {location}"))?;
         match ApplicationFile::from_yaml(&content) {
@@ -85,23 +86,21 @@ impl Definition {
             Some(code) if is_remote(&code.to_string_lossy()) => {
                 Err(definition.locate(SpecError::new(&["code"], "a notebook must be local")))
             }
-            Some(code) => definition.with_notebook(config, &code, conversion),
+            Some(code) => definition.with_notebook(config, &code, executes),
             None => Ok(definition),
         }
     }
 
     /// Reads all fields from the file and the project, even if the file is only code.
     pub fn read_whole(config: &Config, path: &Path, overrides: Overrides) -> anyhow::Result<Self> {
-        let mut definition = Self::read(config, path, overrides, Conversion::Read)?;
+        let mut definition = Self::read(config, path, overrides, false)?;
         if definition.is_script() {
             let name = match definition.script_name() {
                 Err(_) if !definition.is_in_project() => "application".to_owned(),
                 name => name?,
             };
-            definition.inherit(&v1::ApplicationSpec {
-                name,
-                ..Default::default()
-            });
+            definition.file.name = Some(name);
+            definition.file.code = Some(path.to_string_lossy().into_owned());
         }
         Ok(definition)
     }
@@ -116,13 +115,8 @@ impl Definition {
         self.overrides.name.is_none() && self.project().is_some_and(is_listed)
     }
 
-    fn with_notebook(
-        mut self,
-        config: &Config,
-        path: &Path,
-        conversion: Conversion,
-    ) -> anyhow::Result<Self> {
-        let notebook = Notebook::convert(config, path, conversion)?;
+    fn with_notebook(mut self, config: &Config, path: &Path, runs: bool) -> anyhow::Result<Self> {
+        let notebook = Notebook::convert(config, path, runs)?;
         (self.script, self.notebook) = (Some(notebook.script()), Some(notebook));
         Ok(self)
     }
@@ -137,27 +131,19 @@ impl Definition {
         config: &Config,
         spec: &v1::ApplicationSpec,
     ) -> anyhow::Result<Option<v1::PythonBundle>> {
-        let script = String::from_utf8(self.code()?)?;
-        let files = self.files();
-        let files = files.iter().map(PathBuf::as_path);
-        let functions = self.notebook().map(Notebook::functions).unwrap_or_default();
-        let packer = Packer::new(config, files)
-            .with_notebook(functions)
-            .for_application();
+        let functions = self.notebook().map_or_default(Notebook::functions);
+        let packer = Packer::new(config, &self.files()).for_application(functions);
         // The job manager reports mistakes in the other settings, with their field.
         let mut options = spec.settings.clone();
         options.retain(|key, _| PYTHON_CODE_SETTINGS.contains(&key.as_str()));
-        let bundle = packer.bundle(&script, options, Some(&properties(spec)));
+        let bundle = packer.bundle(&self.code()?, options, Some(&properties(spec)));
         bundle.map_err(|error| self.explain(error))
     }
 
     /// The files beside which a script's relative paths are looked up.
     pub fn files(&self) -> Vec<PathBuf> {
-        self.script_path()
-            .into_iter()
-            .chain([self.path.clone()])
-            .chain(self.project().map_or_default(Project::files))
-            .collect()
+        let shared = self.project().map_or_default(Project::files);
+        itertools::chain!(self.script_path(), [self.path.clone()], shared).collect()
     }
 
     /// `None` for inline SQL and for a URL.
@@ -168,16 +154,11 @@ impl Definition {
 
     /// Fails if the code is missing.
     pub fn check_code(&self) -> anyhow::Result<()> {
-        match self
-            .local_code()
-            .filter(|it| program_kind(&it.to_string_lossy()).is_some())
-        {
-            Some(path) => {
-                let metadata = std::fs::metadata(&path).map(drop);
-                metadata.with_context(|| format!("cannot read {}", path.display()))
-            }
-            None => self.code().map(drop),
-        }
+        let Some(path) = self.local_code().filter(|_| self.is_program()) else {
+            return self.code().map(drop);
+        };
+        let metadata = std::fs::metadata(&path).map(drop);
+        metadata.with_context(|| format!("cannot read {}", path.display()))
     }
 
     pub fn is_script(&self) -> bool {
@@ -229,7 +210,7 @@ impl Definition {
         file.to_spec().map_err(|error| self.locate(error))
     }
 
-    fn is_program(&self) -> bool {
+    pub fn is_program(&self) -> bool {
         let code = self.file.code.as_deref().unwrap_or_default();
         program_kind(code.trim()).is_some()
     }
@@ -239,7 +220,7 @@ impl Definition {
         if self.is_program() {
             return Ok(None);
         }
-        Ok(Some(String::from_utf8(self.code()?)?).filter(|script| !script.is_empty()))
+        Ok(Some(self.code()?).filter(|script| !script.is_empty()))
     }
 
     /// The properties that the script refers to. `None` if the code can read any.
@@ -283,9 +264,9 @@ impl Definition {
     }
 
     /// The script with the shared definitions that it needs. It is empty if the job manager has to read it from S3.
-    pub fn code(&self) -> anyhow::Result<Vec<u8>> {
+    pub fn code(&self) -> anyhow::Result<String> {
         let script = self.own_script()?;
-        Ok((self.prelude(&script)?.text + &script).into_bytes())
+        Ok(self.prelude(&script)?.text + &script)
     }
 
     fn prelude(&self, script: &str) -> anyhow::Result<Prelude<'_>> {
@@ -303,13 +284,31 @@ impl Definition {
             .unwrap_or_default()
     }
 
-    /// Makes the line numbers of the planner's warnings those of the user's files.
-    pub fn relocate(&self, warnings: &mut [String]) {
-        for warning in warnings {
+    /// Makes the line numbers of the planner's warnings those of the user's files, and adds what the planner cannot know.
+    pub fn complete_warnings(&self, warnings: &mut Vec<String>) {
+        for warning in warnings.iter_mut() {
             if let Some(relocated) = self.known_prelude().relocate(warning) {
                 *warning = relocated;
             }
         }
+        if let (Ok(Some(script)), Ok(fields)) = (self.sql(), self.fields()) {
+            warnings.extend(ungrouped_references(&script, &fields.properties));
+        }
+    }
+
+    /// For finding out whether the script is native. `settings` are those that it starts with.
+    pub fn as_script(
+        &self,
+        spec: &v1::ApplicationSpec,
+        settings: BTreeMap<String, String>,
+    ) -> anyhow::Result<Script> {
+        let properties = Some(properties(spec));
+        Ok(Script::new(
+            self.code()?,
+            self.files(),
+            settings,
+            properties,
+        ))
     }
 
     fn own_script(&self) -> anyhow::Result<String> {
@@ -321,10 +320,8 @@ impl Definition {
                     self.locate(SpecError::new(&["code"], message))
                 })?,
             (_, _, Some(url)) if !url.to_string_lossy().starts_with("s3://") => {
-                let message = format!(
-                    "expected a path or an s3:// URL, but found {}",
-                    url.display()
-                );
+                let url = url.display();
+                let message = format!("expected a path or an s3:// URL, but found {url}");
                 return Err(self.locate(SpecError::new(&["code"], message)));
             }
             _ => return Ok(String::new()),
@@ -356,20 +353,19 @@ impl Definition {
         {
             return reported(format!("{}: {problem}", path.display()), problem);
         }
-        let located = match (&problem.place, &self.notebook, self.script_path()) {
+        let mistake = match (&problem.place, &self.notebook, self.script_path()) {
             (None, _, _) => return refusal,
             (Some(Place::Field(keys)), _, _) => {
                 let keys = Vec::from_iter(keys.iter().map(String::as_str));
-                self.locate(SpecError::new(&keys, &problem.message))
-                    .to_string()
+                SpecError::new(&keys, &problem.message)
             }
             (_, Some(notebook), _) => return notebook.relocate(problem),
-            (_, None, Some(path)) => format!("{}: {problem}", path.display()),
-            (_, None, None) => self
-                .locate(SpecError::new(&["sql"], problem.to_string()))
-                .to_string(),
+            (_, None, Some(path)) => {
+                return reported(format!("{}: {problem}", path.display()), problem);
+            }
+            (_, None, None) => SpecError::new(&["sql"], problem.to_string()),
         };
-        reported(located, problem)
+        reported(self.locate(mistake).to_string(), problem)
     }
 
     /// `None` for inline SQL.
@@ -405,9 +401,7 @@ impl Definition {
 /// By its name.
 pub fn is_application_file(path: &Path) -> bool {
     let extension = path.extension().unwrap_or_default().to_ascii_lowercase();
-    ["yaml", "yml", "json"]
-        .iter()
-        .any(|known| extension == *known)
+    matches!(extension.to_str(), Some("yaml" | "yml" | "json"))
 }
 
 fn is_remote(location: &str) -> bool {
@@ -435,13 +429,7 @@ fn apply(overrides: &Overrides, file: &mut ApplicationFile) -> anyhow::Result<()
     }
     *file = std::mem::take(file).overridden(&flags)?;
     if let Some(path) = &overrides.program.properties {
-        let groups: Vec<serde_json::Value> = serde_json::from_str(&read_properties(path)?)?;
-        file.properties.clear();
-        for mut group in groups {
-            let name = serde_json::from_value(group["PropertyGroupId"].take())?;
-            let values = serde_json::from_value(group["PropertyMap"].take())?;
-            file.properties.insert(name, values);
-        }
+        file.properties = property_groups(&read_properties(path)?)?;
     }
     let mut properties = overrides.property.iter();
     properties.try_for_each(|item| set_property(file, item))

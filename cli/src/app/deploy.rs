@@ -9,17 +9,14 @@ use weir_proto::v1;
 use weir_proto::v1::deploy_application_response::Change;
 use weir_status::application as json;
 
-use super::api::{Api, request_id};
+use super::api::{Api, Command, request_id};
 use super::args::DeployArgs;
 use super::definition::{Definition, is_application_file};
-use super::notebook::Conversion;
 use super::progress::Progress;
 use super::tags::Tags;
-use super::wait::Command;
 use super::{backfill, program, text};
 use crate::develop::sql::hosted::Venue;
-use crate::output::errors::asks_for_hosting;
-use crate::output::errors::problem_of;
+use crate::output::errors::{asks_for_hosting, code_of};
 use crate::output::terminal::notice;
 
 const PLANNING: &str =
@@ -27,29 +24,23 @@ const PLANNING: &str =
 
 /// The service's answer to a deployment.
 pub struct Submitted {
-    pub api: Api,
-    pub name: String,
+    pub command: Command,
     pub response: v1::DeployApplicationResponse,
     /// For the JSON output.
     pub fields: Value,
 }
 
 pub async fn run(config: &Config, args: DeployArgs) -> anyhow::Result<()> {
-    let Submitted {
-        api,
-        name,
-        response,
-        fields,
-    } = submit(config, &args, None).await?;
-    let format = args.cluster.format;
+    let submitted = submit(config, &args, None).await?;
+    let (command, response) = (submitted.command, submitted.response);
     if args.dry_run {
-        format.print(|| text::dry_run(&name, &response), || &fields)?;
+        let outlook = text::dry_run(&command.name, &response);
+        command.format.print(outlook, submitted.fields)?;
         return check_connections(&response);
     }
-    announce(&name, &response);
-    let mut command = Command::with_api(api, name, format, args.wait);
-    let operation = command.follow(response.operation).await?;
-    command.report(operation, fields).await
+    announce(&command.name, &response);
+    let operation = command.follow(response.operation, &args.wait).await?;
+    command.report(operation, submitted.fields).await
 }
 
 /// Prints the warnings. With `diff`, it is a dry run.
@@ -60,12 +51,8 @@ pub async fn submit(
 ) -> anyhow::Result<Submitted> {
     check_one_file(args)?;
     let dry_run = args.dry_run || diff.is_some();
-    let conversion = if args.execute {
-        Conversion::Execute
-    } else {
-        Conversion::Read
-    };
-    let mut definition = Definition::read(config, &args.file, args.overrides.clone(), conversion)?;
+    let mut definition =
+        Definition::read(config, &args.file, args.overrides.clone(), args.execute)?;
     match definition.notebook() {
         Some(notebook) => notebook.list_skipped(),
         None => anyhow::ensure!(
@@ -74,12 +61,12 @@ pub async fn submit(
             args.file.display()
         ),
     }
-    let mut api = Api::new(config, &args.cluster)?;
+    let api = Api::new(config, &args.cluster.jobmanager, definition.project())?;
     if let Some(notebook) = definition.notebook() {
         notebook.warn_of_running_jobs(&api.cluster).await?;
     }
     let expected_version = match definition.is_script() {
-        true => inherit(&mut api, &mut definition).await?,
+        true => inherit(&api, &mut definition).await?,
         false => 0,
     };
     let spec = definition.spec()?;
@@ -87,7 +74,7 @@ pub async fn submit(
     let name = spec.name.clone();
     let mut tags = Tags::default();
     if definition.project().is_some() || definition.fields()?.tags.is_some() {
-        let existing = api.find(&name).await?.and_then(|found| found.application);
+        let existing = api.find(&name).await?.application;
         tags = Tags::of(&definition, existing.as_ref())?;
     }
     let mut request = v1::DeployApplicationRequest {
@@ -103,11 +90,11 @@ pub async fn submit(
         tags: tags.wanted.clone(),
         ..with_code(config, &api, &definition, spec).await?
     };
-    let mut response = send(&mut api, &definition, &mut request).await?;
+    let mut response = send(&api, &definition, &mut request).await?;
     if dry_run {
         response.changes.extend(tags.changes());
     } else {
-        tags.remove_others(&mut api, &name).await?;
+        tags.remove_others(&api, &name).await?;
     }
     text::warn(&response.warnings);
     let fields = json::deployment(&name, &response, dry_run);
@@ -116,8 +103,7 @@ pub async fn submit(
         fields["skipped"] = notebook.skipped().clone();
     }
     Ok(Submitted {
-        api,
-        name,
+        command: api.command(name, args.cluster.format),
         response,
         fields,
     })
@@ -137,13 +123,9 @@ fn check_one_file(args: &DeployArgs) -> anyhow::Result<()> {
 
 /// A dry run fails if the deployment would.
 pub fn check_connections(response: &v1::DeployApplicationResponse) -> anyhow::Result<()> {
-    let fatal = response
-        .connections
-        .iter()
-        .filter(|connection| connection.is_fatal);
-    let details = String::from_iter(
-        fatal.map(|connection| format!("\n  table '{}': {}", connection.table, connection.error)),
-    );
+    let fatal = response.connections.iter().filter(|table| table.is_fatal);
+    let lines = fatal.map(|failed| format!("\n  table '{}': {}", failed.table, failed.error));
+    let details = String::from_iter(lines);
     let remedy = Action::SkipConnectionChecks.worded("pass --skip-connection-checks");
     let message = format!(
         "the connection check failed, so the deployment would be refused; to omit the check, {remedy}{details}"
@@ -157,7 +139,7 @@ pub fn check_connections(response: &v1::DeployApplicationResponse) -> anyhow::Re
 
 /// Turns the request into one for a hosted script if the state requires that. Messages refer to the user's files.
 pub async fn send(
-    api: &mut Api,
+    api: &Api,
     definition: &Definition,
     request: &mut v1::DeployApplicationRequest,
 ) -> anyhow::Result<v1::DeployApplicationResponse> {
@@ -173,12 +155,12 @@ pub async fn send(
         response = call(api, request.clone()).await;
     }
     let mut response = response.map_err(|error| definition.explain(error))?;
-    definition.relocate(&mut response.warnings);
+    definition.complete_warnings(&mut response.warnings);
     Ok(response)
 }
 
 async fn call(
-    api: &mut Api,
+    api: &Api,
     request: v1::DeployApplicationRequest,
 ) -> anyhow::Result<v1::DeployApplicationResponse> {
     let code = request.spec.as_ref().map_or("", |spec| &spec.code);
@@ -206,24 +188,19 @@ pub async fn with_code(
         request.program = Some(program::upload(api, local).await?);
     } else {
         request.python = definition.python(config, &spec)?;
-        request.code = definition.code()?;
+        request.code = definition.code()?.into_bytes();
     }
     request.spec = Some(spec);
     Ok(request)
 }
 
 fn is_unparsable(error: &anyhow::Error) -> bool {
-    problem_of(error).is_some_and(|problem| {
-        matches!(
-            problem.code,
-            ErrorCode::SqlSyntax | ErrorCode::SqlUnsupported
-        )
-    })
+    [Some(ErrorCode::SqlSyntax), Some(ErrorCode::SqlUnsupported)].contains(&code_of(error))
 }
 
 /// A script or program replaces only the code of an existing application. Returns the version that supplied
 /// the other fields, so that a concurrent change is refused instead of undone, or 0.
-async fn inherit(api: &mut Api, definition: &mut Definition) -> anyhow::Result<u64> {
+async fn inherit(api: &Api, definition: &mut Definition) -> anyhow::Result<u64> {
     let blank = v1::ApplicationSpec {
         name: definition.script_name()?,
         ..v1::ApplicationSpec::default()
@@ -234,13 +211,10 @@ async fn inherit(api: &mut Api, definition: &mut Definition) -> anyhow::Result<u
     definition.check_code()?;
     // A project has the other fields of a script that it lists.
     let existing = api.find(&name).await?;
-    let Some(existing) = existing.filter(|_| !definition.is_in_project()) else {
+    let version = existing.target_version.or(existing.version);
+    let Some(version) = version.filter(|_| !definition.is_in_project()) else {
         return Ok(0);
     };
-    let version = existing
-        .target_version
-        .or(existing.version)
-        .unwrap_or_default();
     let Some(mut spec) = version.spec else {
         return Ok(version.number);
     };
@@ -272,26 +246,10 @@ fn announce(name: &str, response: &v1::DeployApplicationResponse) {
         Change::Policy => format!("Updating {name} to version {version} without a restart."),
         Change::Update | Change::Unspecified => format!("Updating {name} to version {version}."),
     });
-    crate::output::verdict::announce(response.verdict.as_ref());
-    for line in backfill::plan_or_hint(
-        response.verdict.as_ref(),
-        response.backfill.as_ref(),
-        "deploy",
-    ) {
-        notice(&text::wrapped(&line));
-    }
+    let mut lines = backfill::of_deployment(response, "deploy");
     // Without any state, every operator begins empty, which is no news.
-    if response.effects.iter().all(|it| it.action == "rebuild") {
-        return;
+    if !text::begins_empty(response) {
+        lines.extend(text::lost_state(response).map(|line| format!("  state of {line}")));
     }
-    for effect in response.effects.iter().filter(|it| it.action != "keep") {
-        let v1::StateEffect {
-            operator,
-            action,
-            reason,
-        } = effect;
-        notice(&text::wrapped(&format!(
-            "  state of {operator}: {action} ({reason})"
-        )));
-    }
+    text::announce(response.verdict.as_ref(), &lines);
 }

@@ -1,10 +1,10 @@
 //! `weir app diff`. The comments of the fields are the `--help` texts.
 
-use std::io::{Write, stdout};
 use std::time::Duration;
 
 use anyhow::Context as _;
 use clap::Args;
+use itertools::{Itertools, chain};
 use weir_common::config::Config;
 use weir_common::problem::{ErrorCode, Problem};
 use weir_planning::changes;
@@ -13,11 +13,11 @@ use weir_proto::v1::deploy_application_response::Change;
 use weir_status::application as json;
 
 use super::args::DeployArgs;
-use super::deploy::{self, Submitted};
+use super::deploy;
 use super::{backfill, text};
-use crate::args::OutputFormat;
-use crate::args::duration;
+use crate::args::{duration, millis};
 use crate::output::terminal::printable;
+use crate::output::verdict;
 
 #[derive(Debug, Clone, Args)]
 pub struct DiffArgs {
@@ -35,32 +35,21 @@ pub struct DiffArgs {
 }
 
 pub async fn run(config: &Config, args: DiffArgs) -> anyhow::Result<()> {
-    let duration_ms = args.duration.map_or(0, |duration| duration.as_millis());
     let options = v1::DiffOptions {
         records: args.records.unwrap_or(0),
-        duration_ms: u64::try_from(duration_ms).unwrap_or(u64::MAX),
+        duration_ms: millis(args.duration),
         shown_rows: args.rows.unwrap_or(0),
     };
-    let Submitted {
-        name,
-        response,
-        mut fields,
-        ..
-    } = deploy::submit(config, &args.deploy, Some(options)).await?;
-    let diff = response
-        .diff
-        .as_ref()
-        .context("the job managers are too old to compare versions; upgrade them")?;
-    match args.deploy.cluster.format {
-        OutputFormat::Text => writeln!(stdout(), "{}", printable(&report(&name, &response, diff)))?,
-        OutputFormat::Json => {
-            fields["diff"] = json::diff(diff);
-            if !diff.refusal.is_empty() {
-                fields["verdict"] = "refused".into();
-            }
-            writeln!(stdout(), "{fields}")?;
-        }
+    let submitted = deploy::submit(config, &args.deploy, Some(options)).await?;
+    let (command, response, mut fields) = (submitted.command, submitted.response, submitted.fields);
+    let too_old = "the job managers are too old to compare versions; upgrade them";
+    let diff = response.diff.as_ref().context(too_old)?;
+    fields["diff"] = json::diff(diff);
+    if !diff.refusal.is_empty() {
+        fields["verdict"] = "refused".into();
     }
+    let text = printable(&report(&command.name, &response, diff));
+    command.format.print(text, fields)?;
     anyhow::ensure!(
         !diff.has_failed,
         Problem::new(ErrorCode::JobFailed, diff.not_compared.clone())
@@ -83,47 +72,30 @@ fn report(
         "" if has_other_code => "The code differs only in masked secrets, or is not a SQL script.",
         code => code,
     };
-    let mut verdict = Vec::from_iter(
-        response
-            .verdict
-            .as_ref()
-            .map(crate::output::verdict::sentence),
-    );
-    verdict.extend(backfill::plan_or_hint(
-        response.verdict.as_ref(),
-        response.backfill.as_ref(),
-        "deploy",
-    ));
+    let mut verdict = Vec::from_iter(response.verdict.iter().map(verdict::sentence));
+    verdict.extend(backfill::of_deployment(response, "deploy"));
     verdict
         .extend((!diff.refusal.is_empty()).then(|| format!("Verdict: refused: {}", diff.refusal)));
     let mut sample = Vec::from_iter(diff.sample.iter().map(|sentence| format!("  {sentence}")));
     if !sample.is_empty() {
-        sample.insert(
-            0,
-            "Sample, read with no row treated as late and all windows closed at its end:"
-                .to_owned(),
-        );
+        let heading = "Sample, read with no row treated as late and all windows closed at its end:";
+        sample.insert(0, heading.to_owned());
     }
     let outcome = (!diff.not_compared.is_empty() && !diff.has_failed)
         .then(|| format!("The rows were not compared: {}.", diff.not_compared));
     let prose = [verdict, sample, Vec::from_iter(outcome)];
-    let prose =
-        prose.map(|lines| Vec::from_iter(lines.iter().map(|line| text::wrapped(line))).join("\n"));
-    let parts = [changes, code.to_owned()]
-        .into_iter()
-        .chain(prose)
-        .chain(diff.sinks.iter().map(sink));
-    Vec::from_iter(parts.filter(|part| !part.is_empty())).join("\n\n")
+    let prose = prose.map(|lines| lines.iter().map(|line| text::wrapped(line)).join("\n"));
+    let parts = chain!(
+        [changes, code.to_owned()],
+        prose,
+        diff.sinks.iter().map(sink)
+    );
+    parts.filter(|part| !part.is_empty()).join("\n\n")
 }
 
 fn sink(diff: &v1::SinkDiff) -> String {
-    let v1::SinkDiff {
-        table,
-        unchanged,
-        removed,
-        added,
-        ..
-    } = diff;
+    let (table, unchanged) = (&diff.table, diff.unchanged);
+    let (removed, added) = (diff.removed, diff.added);
     let mut lines = vec![format!(
         "{table}: {removed} removed, {added} added, {unchanged} unchanged"
     )];

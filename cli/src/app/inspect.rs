@@ -1,67 +1,47 @@
 //! The commands that only read.
 
-use std::io::{Write, stdout};
-
 use serde_json::json;
-use weir_common::config::Config;
 use weir_proto::v1;
 use weir_status::application as json;
 
-use super::api::{Api, LONG_POLL};
+use super::api::{Api, Command, LONG_POLL};
 use super::args::{LogsArgs, ShowArgs};
 use super::{backfill, text};
-use crate::args::NameArgs;
-use crate::args::{ClusterCommand, OutputFormat};
-use crate::output::terminal::{Stream, notice, printable};
+use crate::args::OutputFormat;
+use crate::output::terminal::{Stream, notice, print, printable};
 
-pub async fn list(config: &Config, cluster: ClusterCommand) -> anyhow::Result<()> {
-    let mut api = Api::new(config, &cluster)?;
+pub async fn list(api: Api, format: OutputFormat) -> anyhow::Result<()> {
     let request = v1::ListApplicationsRequest::default();
     let applications = api.list_applications(request).await?.applications;
     let objects = applications.iter().map(json::summary);
-    (cluster.format).print_each(|| text::applications(&applications), objects)?;
-    if applications.is_empty() && cluster.format == OutputFormat::Text {
+    format.print_each(text::applications(&applications), objects)?;
+    if applications.is_empty() && format == OutputFormat::Text {
         notice("There are no applications. Create one with `weir app deploy FILE`.");
     }
     Ok(())
 }
 
-pub async fn status(config: &Config, args: NameArgs) -> anyhow::Result<()> {
-    let mut api = Api::new(config, &args.cluster)?;
-    let response = api.application_with_slots(&args.name).await?;
-    args.cluster
-        .format
-        .print(|| text::status(&response), || json::status(&response))?;
-    Ok(())
+pub async fn status(Command { api, name, format }: Command) -> anyhow::Result<()> {
+    let response = api.application_with_slots(&name).await?;
+    format.print(text::status(&response), json::status(&response))
 }
 
-pub async fn history(config: &Config, args: NameArgs) -> anyhow::Result<()> {
-    let mut api = Api::new(config, &args.cluster)?;
-    let response = api.history(&args.name, 0).await?;
+pub async fn history(Command { api, name, format }: Command) -> anyhow::Result<()> {
+    let response = api.history(&name, 0).await?;
     let progress = if response.operations.iter().any(backfill::is_in_progress) {
-        api.application(&args.name).await?.progress
+        api.application(&name).await?.progress
     } else {
         String::new()
     };
-    args.cluster.format.print(
-        || text::history(&response, &progress),
-        || json::history(&args.name, &response, &progress),
-    )?;
-    Ok(())
+    let fields = json::history(&name, &response, &progress);
+    format.print(text::history(&response, &progress), fields)
 }
 
-pub async fn show(config: &Config, args: ShowArgs) -> anyhow::Result<()> {
-    let NameArgs { name, cluster } = args.target;
-    let mut api = Api::new(config, &cluster)?;
+pub async fn show(command: Command, args: ShowArgs) -> anyhow::Result<()> {
+    let Command { api, name, format } = command;
     let version = match args.version {
         Some(version) => version,
-        None => {
-            api.application(&name)
-                .await?
-                .version
-                .unwrap_or_default()
-                .number
-        }
+        None => (api.application(&name).await?.version).map_or(0, |current| current.number),
     };
     let request = v1::GetCodeRequest {
         name: name.clone(),
@@ -75,17 +55,16 @@ pub async fn show(config: &Config, args: ShowArgs) -> anyhow::Result<()> {
             "version {version} of {name} is a Flink program, which cannot be printed; `weir app history {name} --format json` has its location"
         ),
     }
-    if cluster.format == OutputFormat::Json {
-        let fields =
-            json!({ "name": name, "version": version, "sql": code.sql, "masked": code.masked });
-        return Ok(writeln!(stdout(), "{fields}")?);
+    if format == OutputFormat::Json {
+        let (sql, masked) = (code.sql, code.masked);
+        return print(json!({ "name": name, "version": version, "sql": sql, "masked": masked }));
     }
     // A file must get the code as it was deployed.
     let sql = match Stream::Stdout.size() {
         Some(_) => printable(&code.sql),
         None => code.sql,
     };
-    writeln!(stdout(), "{}", sql.trim_end_matches('\n'))?;
+    print(sql.trim_end_matches('\n'))?;
     if code.masked {
         notice("Secrets are masked, because you have the viewer role.");
     }
@@ -95,16 +74,14 @@ pub async fn show(config: &Config, args: ShowArgs) -> anyhow::Result<()> {
     Ok(())
 }
 
-pub async fn snapshots(config: &Config, args: NameArgs) -> anyhow::Result<()> {
-    let mut api = Api::new(config, &args.cluster)?;
-    let snapshots = api.snapshots(&args.name).await?;
+pub async fn snapshots(Command { api, name, format }: Command) -> anyhow::Result<()> {
+    let snapshots = api.snapshots(&name).await?;
     let objects = snapshots.iter().map(json::snapshot);
-    Ok((args.cluster.format).print_each(|| text::snapshots(&snapshots), objects)?)
+    format.print_each(text::snapshots(&snapshots), objects)
 }
 
-pub async fn logs(config: &Config, args: LogsArgs) -> anyhow::Result<()> {
-    let NameArgs { name, cluster } = args.target;
-    let mut api = Api::new(config, &cluster)?;
+pub async fn logs(command: Command, args: LogsArgs) -> anyhow::Result<()> {
+    let Command { api, name, format } = command;
     let mut request = v1::ReadLogsRequest {
         name,
         cursor: String::new(),
@@ -118,9 +95,7 @@ pub async fn logs(config: &Config, args: LogsArgs) -> anyhow::Result<()> {
     }
     loop {
         for line in &response.lines {
-            cluster
-                .format
-                .print(|| text::log_line(line), || json::log_line(line))?;
+            format.print(text::log_line(line), json::log_line(line))?;
         }
         if !args.follow {
             return Ok(());

@@ -9,16 +9,14 @@ mod test_files;
 use std::path::Path;
 use std::sync::Arc;
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{bail, ensure};
 use async_trait::async_trait;
-use weir_application::spec::program_kind;
 use weir_common::config::Config;
 use weir_common::problem::{ErrorCode, Problem};
 use weir_common::settings::RESTORE_PATH;
 use weir_connectors::CONNECTORS;
 use weir_planning::context::{PlannerTask, SqlPlanner};
 use weir_planning::local::{Local, LocalScript};
-use weir_planning::properties;
 use weir_proto::v1;
 use weir_session::preview::Preview;
 use weir_session::{CatalogCopy, Cluster};
@@ -28,7 +26,7 @@ use super::args::Overrides;
 use super::definition::Definition;
 use crate::client::embedded::EmbeddedCluster;
 use crate::code::java::Resolver;
-use crate::develop::sql::hosted::{Hosted, Script, Venue};
+use crate::develop::sql::hosted::{Hosted, Venue};
 
 struct LocalApplication {
     definition: Definition,
@@ -52,7 +50,7 @@ impl LocalApplication {
             "{}: the code is in S3; without a service, it must be a local file",
             path.display()
         );
-        let java = Arc::new(Resolver::new(config, &spec.flink_version).beside(&definition.files()));
+        let java = Arc::new(Resolver::new(config, &spec.flink_version).beside(definition.files()));
         Ok(Self {
             definition,
             spec,
@@ -61,10 +59,6 @@ impl LocalApplication {
                 catalog: SharedCatalog::default(),
             },
         })
-    }
-
-    fn is_program(&self) -> bool {
-        program_kind(&self.spec.code).is_some()
     }
 
     fn planning<'a>(&'a self, config: &'a Config) -> Local<'a> {
@@ -88,26 +82,19 @@ impl LocalApplication {
         venue: Venue<'_>,
         savepoint: Option<&str>,
     ) -> anyhow::Result<Option<Hosted>> {
-        let script = String::from_utf8(self.definition.code()?)?;
-        let mut options = self
-            .planning(config)
-            .program_settings()
-            .map_err(|error| self.explain(error))?;
+        let options = self.planning(config).program_settings();
+        let mut options = options.map_err(|error| self.explain(error))?;
         options.extend(savepoint.map(|path| (RESTORE_PATH.to_string(), path.to_owned())));
-        let (files, properties) = (self.definition.files(), properties(&self.spec));
-        let files: Vec<&Path> = files.iter().map(AsRef::as_ref).collect();
-        let script = Script::new(&script, &files, options, Some(&properties));
+        let script = self.definition.as_script(&self.spec, options)?;
         let found = script.hosted(venue, Some(&self.planner.java)).await;
         found.map_err(|error| self.definition.explain(error))
     }
 
     fn script(&self, config: &Config) -> anyhow::Result<LocalScript<'_>> {
+        let python = self.definition.python(config, &self.spec)?;
         Ok(LocalScript {
-            text: String::from_utf8(self.definition.code()?)?,
-            python: self
-                .definition
-                .python(config, &self.spec)?
-                .unwrap_or_default(),
+            text: self.definition.code()?,
+            python: python.unwrap_or_default(),
             planner: &self.planner,
         })
     }
@@ -135,12 +122,8 @@ impl SqlPlanner for LocalPlanner {
         environment: &mut v1::JavaEnvironment,
     ) -> weir_planning::Result<()> {
         let provided = self.java.provide(environment).await;
-        provided.map_err(|error| {
-            weir_planning::Error::Failed(Problem::new(
-                ErrorCode::FailedPrecondition,
-                format!("{error:#}"),
-            ))
-        })
+        let problem = |error| Problem::new(ErrorCode::FailedPrecondition, format!("{error:#}"));
+        provided.map_err(|error| weir_planning::Error::Failed(problem(error)))
     }
 }
 
@@ -152,7 +135,7 @@ async fn plan_preview(
 ) -> anyhow::Result<LocalPreview> {
     let path = application.definition.path.display();
     ensure!(
-        !application.is_program(),
+        !application.definition.is_program(),
         "{path}: tests and previews of Flink programs are not supported, because their tables \
          cannot be replaced; use `weir job run --local`"
     );
@@ -165,14 +148,14 @@ async fn plan_preview(
             "{path}: tests and previews are not supported, because {warning}; use `weir job run --local`"
         );
     }
-    let planned = application
-        .planning(config)
-        .plan_for_trial(&application.script(config)?)
-        .await;
+    let script = application.script(config)?;
+    let planned = application.planning(config).plan_for_trial(&script).await;
     let planned = planned.map_err(|error| application.explain(error))?;
     let mut graph = planned.graph;
     weir_trial::check_names(&graph)?;
-    application.definition.relocate(&mut graph.warnings);
+    application
+        .definition
+        .complete_warnings(&mut graph.warnings);
     super::text::warn(&std::mem::take(&mut graph.warnings));
     let mut preview = Preview::of(graph, CONNECTORS)?;
     for sink in &mut preview.sinks {
@@ -184,18 +167,11 @@ async fn plan_preview(
     })
 }
 
-/// Starts a cluster with room for `graph`, which runs with the user's rights.
-async fn start_cluster(
-    config: &Config,
-    graph: &v1::JobGraph,
-) -> anyhow::Result<(EmbeddedCluster, Cluster)> {
+/// Starts a cluster with room for `graph`.
+async fn start_cluster(config: &Config, graph: &v1::JobGraph) -> anyhow::Result<EmbeddedCluster> {
     let mut config = config.clone();
-    config.local_paths.allowed = None;
     // The plan has them already.
     config.job_defaults.clear();
-    let slots = graph.widest_parallelism();
-    let started = EmbeddedCluster::start(&config, slots.unwrap_or(1)).await;
-    let embedded = started.context("cannot start the embedded cluster")?;
-    let client = embedded.connect(&mut config)?;
-    Ok((embedded, client))
+    let embedded = EmbeddedCluster::start(&mut config, graph.widest_parallelism().unwrap_or(1));
+    Ok(embedded.await?.reporting_row_problems())
 }

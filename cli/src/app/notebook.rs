@@ -1,6 +1,5 @@
 //! Notebooks as application code, and `weir app import`. The Python package does the conversions.
 
-use std::io::{Write, stdout};
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
@@ -13,21 +12,12 @@ use super::args::ImportArgs;
 use super::text::wrapped;
 use crate::client::jobs::has_ended;
 use crate::code::python::{Tool, items, text};
-use crate::output::terminal::notice;
+use crate::output::terminal::{notice, print};
 
 /// A Jupyter notebook or a Zeppelin note, converted to a script.
 pub struct Notebook {
     path: PathBuf,
     converted: Value,
-}
-
-/// How the statements of a notebook are found.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Conversion {
-    /// From the text of its cells.
-    Read,
-    /// By running its cells against a session that records them.
-    Execute,
 }
 
 pub fn is_notebook(path: &Path) -> bool {
@@ -36,15 +26,14 @@ pub fn is_notebook(path: &Path) -> bool {
 }
 
 impl Notebook {
-    pub fn convert(config: &Config, path: &Path, conversion: Conversion) -> anyhow::Result<Self> {
-        let location = path.to_string_lossy();
-        let request = match conversion {
-            Conversion::Read => json!({ "command": "convert", "path": location }),
-            Conversion::Execute => {
-                let binary = std::env::current_exe().context("cannot find the weir binary")?;
-                json!({ "command": "execute", "path": location, "binary": binary.to_string_lossy() })
-            }
-        };
+    /// With `executes`, its cells run against a session that records their statements. Otherwise, these come from their text.
+    pub fn convert(config: &Config, path: &Path, executes: bool) -> anyhow::Result<Self> {
+        let mut request = json!({ "command": "convert", "path": path.to_string_lossy() });
+        if executes {
+            let binary = std::env::current_exe().context("cannot find the weir binary")?;
+            request["command"] = "execute".into();
+            request["binary"] = binary.to_string_lossy().into();
+        }
         Ok(Self {
             path: path.to_owned(),
             converted: Tool::new(config).call(&request)?,
@@ -111,17 +100,13 @@ impl Notebook {
                 *line = origin[1].as_u64().unwrap_or(*line);
             }
         }
-        crate::output::errors::reported(
-            format!("{}: {cell}{problem}", self.path.display()),
-            problem,
-        )
+        let text = format!("{}: {cell}{problem}", self.path.display());
+        crate::output::errors::reported(text, problem)
     }
 }
 
 pub fn import(config: &Config, args: ImportArgs) -> anyhow::Result<()> {
-    let output = args
-        .output
-        .unwrap_or_else(|| args.note.with_extension("ipynb"));
+    let output = args.output.unwrap_or(args.note.with_extension("ipynb"));
     let answer = Tool::new(config).call(&json!({
         "command": "import",
         "path": args.note.to_string_lossy(),
@@ -131,5 +116,5 @@ pub fn import(config: &Config, args: ImportArgs) -> anyhow::Result<()> {
     for warning in items(&answer["warnings"]) {
         notice(&wrapped(&format!("warning: {}", text(warning))));
     }
-    Ok(writeln!(stdout(), "{}", output.display())?)
+    print(output.display())
 }

@@ -3,12 +3,9 @@
 use std::path::Path;
 
 use indicatif::HumanBytes;
-use weir_application::spec::SpecError;
 use weir_application::spec::program_kind;
-use weir_common::problem::{ErrorCode, Problem};
-use weir_planning::properties;
+use weir_common::problem::Problem;
 use weir_proto::v1;
-use weir_sql::hosting::script_jars;
 
 use super::api::Api;
 use super::definition::Definition;
@@ -30,11 +27,8 @@ pub async fn find(
     let load = |path: &Path| program::load(&ProgramArgs::default(), path);
     let loaded = definition.local_code().as_deref().map(load).transpose();
     loaded.map_err(|error| {
-        let problem = Problem {
-            code: ErrorCode::InvalidCode,
-            ..SpecError::new(&["code"], format!("{error:#}")).into()
-        };
-        definition.explain(problem.into())
+        let error = weir_planning::Error::of_code(format!("{error:#}"));
+        definition.explain(Problem::from(error).into())
     })
 }
 
@@ -44,18 +38,14 @@ pub async fn of_script(
     definition: &Definition,
     spec: &v1::ApplicationSpec,
 ) -> anyhow::Result<Option<LocalProgram>> {
-    let text = String::from_utf8(definition.code()?)?;
-    let (files, properties) = (definition.files(), properties(spec));
-    let files: Vec<&Path> = files.iter().map(AsRef::as_ref).collect();
-    let script = Script::new(&text, &files, spec.settings.clone(), Some(&properties));
+    let script = definition.as_script(spec, spec.settings.clone())?;
     let program = with_jars(venue, &script).await;
     program.map_err(|error| definition.explain(error))
 }
 
 /// The job manager decides whether the script is native, so this needs no JVM.
-async fn with_jars(venue: Venue<'_>, script: &Script<'_>) -> anyhow::Result<Option<LocalProgram>> {
-    // The detection or the job manager reports a script that cannot be read.
-    let own = script_jars(script.text, &script.defaults, script.properties).unwrap_or_default();
+async fn with_jars(venue: Venue<'_>, script: &Script) -> anyhow::Result<Option<LocalProgram>> {
+    let own = script.jars();
     if own.is_empty() {
         let hosted = script.hosted(venue, None).await?;
         return Ok(hosted.map(|hosted| hosted.program));
@@ -70,9 +60,8 @@ async fn with_jars(venue: Venue<'_>, script: &Script<'_>) -> anyhow::Result<Opti
         let is_required = needs_java && own.contains(jar);
         !jar.path.starts_with("s3://") && (is_required || script.locate(jar).is_ok())
     });
-    (!jars.is_empty())
-        .then(|| script.program(&jars))
-        .transpose()
+    let program = (!jars.is_empty()).then(|| script.program(&jars));
+    program.transpose()
 }
 
 /// Returns `DeployApplicationRequest.program`.

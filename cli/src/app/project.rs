@@ -14,14 +14,15 @@ use std::time::Duration;
 use anyhow::{Context as _, bail, ensure};
 use clap::ValueHint::DirPath;
 use clap::{Args, Subcommand, ValueEnum};
+use itertools::Itertools;
 use weir_common::config::Config;
 
 use super::api::Api;
+use super::text;
 use crate::args::{EnvironmentArg, JobManagers, OutputFormat, duration};
-use crate::client::connect;
 use crate::output::errors::Interrupted;
 use crate::process::Interrupts;
-use crate::project::{FILE_NAME, Project};
+use crate::project::{FILE_NAME, Project, misnamed};
 use plan::{Action, Planner, Step};
 
 #[derive(Debug, Clone, Subcommand)]
@@ -81,14 +82,9 @@ pub enum PlanFormat {
 }
 
 /// Ends `weir project plan` with its own exit code, and without a message.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("the plan has changes")]
 pub struct HasChanges;
-
-impl std::fmt::Display for HasChanges {
-    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        formatter.write_str("the plan has changes")
-    }
-}
 
 pub async fn run(config: &Config, command: ProjectCommand) -> anyhow::Result<()> {
     match command {
@@ -98,10 +94,8 @@ pub async fn run(config: &Config, command: ProjectCommand) -> anyhow::Result<()>
             let steps = Planner::run(config, &project, &api, &scope).await?;
             print(&project, &steps, format)?;
             check(&steps)?;
-            ensure!(
-                !steps.iter().any(|step| step.action.is_change()),
-                HasChanges
-            );
+            let has_changes = steps.iter().any(|step| step.action.is_change());
+            ensure!(!has_changes, HasChanges);
             Ok(())
         }
         ProjectCommand::Apply {
@@ -112,21 +106,21 @@ pub async fn run(config: &Config, command: ProjectCommand) -> anyhow::Result<()>
             let (project, api) = open(config, &scope)?;
             let steps = Planner::run(config, &project, &api, &scope).await?;
             let checked = check(&steps).context("nothing was changed");
-            match format {
-                OutputFormat::Text => print(&project, &steps, PlanFormat::Text)?,
-                OutputFormat::Json if checked.is_err() => {
-                    print(&project, &steps, PlanFormat::Json)?
-                }
-                OutputFormat::Json => {}
+            if format == OutputFormat::Text {
+                print(&project, &steps, PlanFormat::Text)?;
+            } else if checked.is_err() {
+                print(&project, &steps, PlanFormat::Json)?;
             }
             checked?;
-            let (id, mut interrupts) = (project.id(), Interrupts::catch()?);
+            let id = project.id();
+            let applying = apply::run(&api, &id, steps, format, timeout);
+            let message = "interrupted; an operation in progress continues, and the same command does the rest";
+            let mut interrupts = Interrupts::catch()?;
+            // This message comes before that of the operation.
             tokio::select! {
                 biased;
-                () = interrupts.next() => bail!(Interrupted(
-                    "interrupted; an operation in progress continues, and the same command does the rest"
-                )),
-                applied = apply::run(&api, &id, steps, format, timeout) => applied,
+                () = interrupts.next() => bail!(Interrupted(message)),
+                applied = applying => applied,
             }
         }
     }
@@ -135,17 +129,18 @@ pub async fn run(config: &Config, command: ProjectCommand) -> anyhow::Result<()>
 fn open(config: &Config, scope: &Scope) -> anyhow::Result<(Arc<Project>, Api)> {
     let project = Project::find(Path::new("."), scope.environment.env.as_deref())?;
     let project = project.with_context(|| {
-        format!("there is no {FILE_NAME} in this directory or above; create one with `weir project init`")
+        let remedy =
+            misnamed(Path::new(".")).unwrap_or("create one with `weir project init`".into());
+        format!("there is no {FILE_NAME} in this directory or above; {remedy}")
     })?;
     if let Some(choices) = project.choices() {
         bail!("choose an environment with --env: {choices}");
     }
     // Otherwise, `--prune` would act on a typo.
     project.expand("applications", &project.file.applications, true)?;
-    let mut addresses = scope.jobmanager.clone();
-    addresses.use_environment(&project.environment);
-    let cluster = connect(config, &addresses)?;
-    Ok((project, Api { cluster }))
+    text::warn(&project.overlooked()?);
+    let api = Api::new(config, &scope.jobmanager, Some(&project))?;
+    Ok((project, api))
 }
 
 fn print(project: &Project, steps: &[Step], format: PlanFormat) -> std::io::Result<()> {
@@ -162,11 +157,7 @@ fn print(project: &Project, steps: &[Step], format: PlanFormat) -> std::io::Resu
 
 fn check(steps: &[Step]) -> anyhow::Result<()> {
     let refused = steps.iter().filter(|step| step.action == Action::Refused);
-    let refused = Vec::from_iter(refused.map(|step| step.name.as_str()));
-    ensure!(
-        refused.is_empty(),
-        "the plan was refused for {}",
-        refused.join(", ")
-    );
+    let refused = refused.map(|step| &step.name).join(", ");
+    ensure!(refused.is_empty(), "the plan was refused for {refused}");
     Ok(())
 }

@@ -1,7 +1,5 @@
 //! `weir cluster recover`.
 
-use std::io::{Write, stdout};
-
 use serde_json::json;
 use weir_common::config::Config;
 use weir_common::problem::{ErrorCode, Problem};
@@ -10,8 +8,7 @@ use weir_proto::v1::recovered_application::Action;
 
 use super::api::Api;
 use super::args::WaitArgs;
-use super::wait::Command;
-use crate::args::{ClusterCommand, OutputFormat};
+use crate::args::ClusterCommand;
 use crate::output::listing::{table, time};
 use crate::output::terminal::notice;
 
@@ -38,30 +35,20 @@ pub async fn recover(config: &Config, args: RecoverArgs) -> anyhow::Result<()> {
         no_start: args.no_start,
         from_cluster: args.from_cluster.unwrap_or_default(),
     };
-    let response = Api::new(config, &args.cluster)?
-        .recover_applications(request)
-        .await?;
-    match args.cluster.format {
-        OutputFormat::Text => print_table(&response)?,
-        OutputFormat::Json => print_json(&response)?,
-    }
+    let api = Api::new(config, &args.cluster.jobmanager, None)?;
+    let response = api.recover_applications(request).await?;
+    args.cluster
+        .format
+        .print(text(&response), json(&response))?;
     let mut errors = weir_client::recovery_errors(&response, args.dry_run);
-    for application in response
-        .applications
-        .into_iter()
-        .filter(|application| application.operation.is_some() && !args.wait.no_wait)
-    {
+    for application in response.applications {
+        if application.operation.is_none() || args.wait.no_wait {
+            continue;
+        }
         notice(&format!("Resuming {}.", application.name));
-        let mut command = Command::with_api(
-            Api::new(config, &args.cluster)?,
-            application.name,
-            args.cluster.format,
-            args.wait.clone(),
-        );
-        let ended = command
-            .follow(application.operation)
-            .await?
-            .unwrap_or_default();
+        let command = api.command(application.name, args.cluster.format);
+        let ended = command.follow(application.operation, &args.wait).await?;
+        let ended = ended.unwrap_or_default();
         if !ended.error.is_empty() && !ended.rolled_back {
             errors.push(format!("{}: {}", command.name, ended.error));
         }
@@ -72,11 +59,8 @@ pub async fn recover(config: &Config, args: RecoverArgs) -> anyhow::Result<()> {
     if errors.is_empty() {
         return Ok(());
     }
-    Err(Problem::new(
-        ErrorCode::OperationFailed,
-        format!("the recovery is incomplete:\n  {}", errors.join("\n  ")),
-    )
-    .into())
+    let message = format!("the recovery is incomplete:\n  {}", errors.join("\n  "));
+    Err(Problem::new(ErrorCode::OperationFailed, message).into())
 }
 
 fn action(application: &v1::RecoveredApplication) -> &'static str {
@@ -87,7 +71,7 @@ fn action(application: &v1::RecoveredApplication) -> &'static str {
     }
 }
 
-fn print_table(response: &v1::RecoverApplicationsResponse) -> std::io::Result<()> {
+fn text(response: &v1::RecoverApplicationsResponse) -> String {
     let mut table = table(&[
         "APPLICATION",
         "CLUSTER",
@@ -97,41 +81,25 @@ fn print_table(response: &v1::RecoverApplicationsResponse) -> std::io::Result<()
         "ACTION",
     ]);
     for application in &response.applications {
-        let separator = if application.reason.is_empty() {
-            ""
-        } else {
-            ": "
-        };
+        let outcome = format!("{}: {}", action(application), application.reason);
         table.add_row([
             application.name.clone(),
             application.cluster.clone(),
             application.version.to_string(),
             application.snapshots.to_string(),
-            if application.state_created_ms > 0 {
-                time(application.state_created_ms)
-            } else {
-                "-".to_owned()
-            },
-            format!("{}{separator}{}", action(application), application.reason),
+            time(application.state_created_ms),
+            outcome.trim_end_matches(": ").to_owned(),
         ]);
     }
+    let (storage, entries) = (&response.storage, response.catalog_entries);
     if response.applications.is_empty() {
-        writeln!(
-            stdout(),
-            "{} has no applications to recover.",
-            response.storage
-        )?;
+        format!("{storage} has no applications to recover.\ncatalog definitions: {entries}")
     } else {
-        writeln!(stdout(), "{table}")?;
+        format!("{table}\ncatalog definitions: {entries}")
     }
-    writeln!(
-        stdout(),
-        "catalog definitions: {}",
-        response.catalog_entries
-    )
 }
 
-fn print_json(response: &v1::RecoverApplicationsResponse) -> std::io::Result<()> {
+fn json(response: &v1::RecoverApplicationsResponse) -> serde_json::Value {
     let applications = response.applications.iter().map(|application| {
         json!({
             "name": application.name, "action": action(application), "reason": application.reason,
@@ -139,9 +107,8 @@ fn print_json(response: &v1::RecoverApplicationsResponse) -> std::io::Result<()>
             "state_path": application.state_path, "state_created_ms": application.state_created_ms,
         })
     });
-    let document = json!({
+    json!({
         "storage": response.storage, "applications": Vec::from_iter(applications),
         "catalog_entries": response.catalog_entries, "errors": response.errors,
-    });
-    writeln!(stdout(), "{document}")
+    })
 }

@@ -3,18 +3,13 @@
 use anyhow::Context as _;
 use clap::Args;
 use weir_common::clock::Clock;
-use weir_common::config::Config;
 use weir_proto::v1;
 
-use super::api::request_id;
+use super::api::{Command, request_id};
 use super::args::WaitArgs;
-use super::wait::Command;
-use crate::args::NameArgs;
 
 #[derive(Debug, Clone, Args)]
 pub struct ResetEventTimeArgs {
-    #[command(flatten)]
-    pub target: NameArgs,
     /// Move all later event times back to this time: 2026-03-01T08:00:00Z, a date in UTC, or a
     /// duration before now such as 10min. By default, event times in the future are forgotten.
     #[arg(long, value_name = "TIME", value_parser = time)]
@@ -28,8 +23,6 @@ pub struct ResetEventTimeArgs {
 
 #[derive(Debug, Clone, Args)]
 pub struct SkipRecordArgs {
-    #[command(flatten)]
-    pub target: NameArgs,
     /// The source table. Needed if several can have the record.
     #[arg(long)]
     table: Option<String>,
@@ -52,8 +45,7 @@ fn time(text: &str) -> anyhow::Result<i64> {
     )
 }
 
-pub async fn reset_event_time(config: &Config, args: ResetEventTimeArgs) -> anyhow::Result<()> {
-    let mut command = Command::new(config, args.target, args.wait)?;
+pub async fn reset_event_time(command: Command, args: ResetEventTimeArgs) -> anyhow::Result<()> {
     let request = v1::ResetEventTimeRequest {
         name: command.name.clone(),
         request_id: request_id(),
@@ -62,11 +54,10 @@ pub async fn reset_event_time(config: &Config, args: ResetEventTimeArgs) -> anyh
         precondition: None,
     };
     let response = command.api.reset_event_time(request).await?;
-    command.complete(response.operation).await
+    command.complete(response.operation, &args.wait).await
 }
 
-pub async fn skip_record(config: &Config, args: SkipRecordArgs) -> anyhow::Result<()> {
-    let mut command = Command::new(config, args.target, args.wait)?;
+pub async fn skip_record(command: Command, args: SkipRecordArgs) -> anyhow::Result<()> {
     let request = v1::SkipRecordRequest {
         name: command.name.clone(),
         request_id: request_id(),
@@ -77,5 +68,5 @@ pub async fn skip_record(config: &Config, args: SkipRecordArgs) -> anyhow::Resul
         precondition: None,
     };
     let response = command.api.skip_record(request).await?;
-    command.complete(response.operation).await
+    command.complete(response.operation, &args.wait).await
 }

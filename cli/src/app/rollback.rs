@@ -1,18 +1,13 @@
 //! `weir app rollback`.
 
-use weir_common::config::Config;
 use weir_proto::v1;
 use weir_status::application as json;
 
-use super::api::request_id;
+use super::api::{Command, request_id};
 use super::args::RollbackArgs;
-use super::wait::Command;
 use super::{backfill, text};
-use crate::output::terminal::notice;
 
-pub async fn run(config: &Config, args: RollbackArgs) -> anyhow::Result<()> {
-    let format = args.target.cluster.format;
-    let mut command = Command::new(config, args.target, args.wait)?;
+pub async fn run(command: Command, args: RollbackArgs) -> anyhow::Result<()> {
     let request = v1::RollbackApplicationRequest {
         name: command.name.clone(),
         request_id: request_id(),
@@ -26,32 +21,25 @@ pub async fn run(config: &Config, args: RollbackArgs) -> anyhow::Result<()> {
     let response = command.api.rollback_application(request).await?;
     text::warn(&response.warnings);
     let changes = match response.operation.as_ref().filter(|_| args.dry_run) {
-        Some(planned) => Some(changes(&mut command, planned).await?),
+        Some(planned) => Some(changes(&command, planned).await?),
         None => None,
     };
     let fields = json::rollback(&command.name, &response, changes.as_deref());
     let fields = crate::output::verdict::with_fields(fields, response.verdict.as_ref());
-    let plan = backfill::plan_or_hint(
-        response.verdict.as_ref(),
-        response.backfill.as_ref(),
-        "roll back",
-    );
+    let verdict = response.verdict.as_ref();
+    let plan = backfill::plan_or_hint(verdict, response.backfill.as_ref(), "roll back");
     if let Some(changes) = changes {
-        let outlook = || text::rollback_dry_run(&command.name, &response, &changes, &plan);
-        format.print(outlook, || &fields)?;
-        return Ok(());
+        let outlook = text::rollback_dry_run(&command.name, &response, &changes, &plan);
+        return command.format.print(outlook, fields);
     }
-    crate::output::verdict::announce(response.verdict.as_ref());
-    for line in plan {
-        notice(&text::wrapped(&line));
-    }
-    let operation = command.follow(response.operation).await?;
+    text::announce(verdict, &plan);
+    let operation = command.follow(response.operation, &args.wait).await?;
     command.report(operation, fields).await
 }
 
 /// From the version that the rollback leaves to the one that it returns to.
 async fn changes(
-    command: &mut Command,
+    command: &Command,
     planned: &v1::ApplicationOperation,
 ) -> anyhow::Result<Vec<v1::FieldChange>> {
     let history = command.api.history(&command.name, planned.from_version);

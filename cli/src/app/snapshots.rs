@@ -1,40 +1,34 @@
 //! The commands that also work on the standalone snapshots of deleted applications.
 
-use std::io::{Write, stdout};
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
+use itertools::Itertools;
 use serde_json::json;
-use weir_common::config::Config;
 use weir_common::units::format_bytes;
 use weir_proto::v1;
 use weir_proto::v1::application_operation::Status;
 use weir_sql::string_literal as quoted;
 use weir_status::application as json;
 
-use super::api::{Api, is_not_found, request_id};
+use super::api::{Api, Command, is_not_found, request_id};
 use super::args::{DeleteSnapshotArgs, ExportSnapshotArgs, SavepointType};
 use super::progress::Progress;
 use super::text;
-use super::wait::Command;
-use crate::args::NameArgs;
-use crate::args::{ClusterCommand, OutputFormat};
-use crate::output::terminal::{confirm_deletion, notice, printable};
+use crate::args::OutputFormat;
+use crate::output::terminal::{confirm_deletion, notice, print, printable};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-pub async fn list_standalone(config: &Config, cluster: ClusterCommand) -> anyhow::Result<()> {
-    let mut api = Api::new(config, &cluster)?;
+pub async fn list_standalone(api: Api, format: OutputFormat) -> anyhow::Result<()> {
     let request = v1::ListStandaloneSnapshotsRequest::default();
     let snapshots = api.list_standalone_snapshots(request).await?.snapshots;
     let objects = snapshots.iter().map(json::standalone_snapshot);
-    Ok((cluster.format).print_each(|| text::standalone_snapshots(&snapshots), objects)?)
+    format.print_each(text::standalone_snapshots(&snapshots), objects)
 }
 
-pub async fn delete(config: &Config, args: DeleteSnapshotArgs) -> anyhow::Result<()> {
-    let format = args.target.cluster.format;
-    let mut command = Command::new(config, args.target, args.wait)?;
-    let standalone = is_left_behind(&mut command.api, &command.name, &args.snapshot).await?;
+pub async fn delete(command: Command, args: DeleteSnapshotArgs) -> anyhow::Result<()> {
+    let standalone = is_left_behind(&command.api, &command.name, &args.snapshot).await?;
     if !args.yes {
         let (snapshot, name) = (printable(&args.snapshot), printable(&command.name));
         confirm_deletion(&format!("Delete snapshot '{snapshot}' of '{name}'?"))?;
@@ -48,26 +42,19 @@ pub async fn delete(config: &Config, args: DeleteSnapshotArgs) -> anyhow::Result
     };
     let response = command.api.delete_snapshot(request).await?;
     if !standalone {
-        return command.complete(response.operation).await;
+        return command.complete(response.operation, &args.wait).await;
     }
-    match format {
-        OutputFormat::Text => notice(&format!("Deleting snapshot {}.", args.snapshot)),
-        OutputFormat::Json => {
-            let snapshot = response.snapshot.as_ref().map(json::snapshot);
-            writeln!(
-                stdout(),
-                "{}",
-                json!({ "name": command.name, "snapshot": snapshot })
-            )?;
-        }
+    if command.format == OutputFormat::Json {
+        let snapshot = response.snapshot.as_ref().map(json::snapshot);
+        return print(json!({ "name": command.name, "snapshot": snapshot }));
     }
+    notice(&format!("Deleting snapshot {}.", args.snapshot));
     Ok(())
 }
 
-pub async fn export(config: &Config, args: ExportSnapshotArgs) -> anyhow::Result<()> {
-    let NameArgs { name, cluster } = args.target;
-    let mut api = Api::new(config, &cluster)?;
-    let standalone = is_left_behind(&mut api, &name, &args.snapshot).await?;
+pub async fn export(command: Command, args: ExportSnapshotArgs) -> anyhow::Result<()> {
+    let Command { api, name, format } = command;
+    let standalone = is_left_behind(&api, &name, &args.snapshot).await?;
     let request = v1::ExportSnapshotRequest {
         name: name.clone(),
         request_id: request_id(),
@@ -78,7 +65,7 @@ pub async fn export(config: &Config, args: ExportSnapshotArgs) -> anyhow::Result
     };
     let mut response = api.export_snapshot(request).await?;
     let Some(mut export) = response.operation.take() else {
-        return print_starts(&name, &args.snapshot, &response, cluster.format);
+        return print_starts(&name, &args.snapshot, &response, format);
     };
     anyhow::ensure!(
         export.canonical || args.kind != Some(SavepointType::Canonical),
@@ -88,13 +75,11 @@ pub async fn export(config: &Config, args: ExportSnapshotArgs) -> anyhow::Result
     let mut progress = Progress::new();
     while export.status() == Status::InProgress {
         if let Some(percent) = (100 * export.done_bytes).checked_div(export.total_bytes) {
-            progress.show(&format!(
-                "converted {percent}% of {}",
-                format_bytes(export.total_bytes)
-            ));
+            let size = format_bytes(export.total_bytes);
+            progress.show(&format!("converted {percent}% of {size}"));
         }
         tokio::time::sleep(POLL_INTERVAL).await;
-        let snapshot = find(&mut api.through_outage(), &name, &args.snapshot, standalone).await?;
+        let snapshot = find(&api.through_outage(), &name, &args.snapshot, standalone).await?;
         let mut operations = snapshot.into_iter().flat_map(|it| it.operations);
         let found = operations.find(|it| it.id == export.id);
         export = found.context("the snapshot was deleted before its export was confirmed")?;
@@ -104,7 +89,7 @@ pub async fn export(config: &Config, args: ExportSnapshotArgs) -> anyhow::Result
         bail!("the export failed: {}", export.error);
     }
     let fields = json!({ "name": name, "snapshot": args.snapshot, "path": export.path });
-    Ok(cluster.format.print(|| &export.path, || fields)?)
+    format.print(&export.path, fields)
 }
 
 fn print_starts(
@@ -122,7 +107,7 @@ fn print_starts(
             "sources": Vec::from_iter(response.starts.iter().map(start)),
             "unused_state": response.unused_state,
         });
-        return Ok(writeln!(stdout(), "{fields}")?);
+        return print(fields);
     }
     notice(&text::wrapped(
         "Flink cannot use the state of native SQL, so no savepoint was written. With these table options, it continues where the snapshot's sources were.",
@@ -136,19 +121,17 @@ fn print_starts(
     for start in &response.starts {
         let comments = start.source.lines().chain(start.note.lines());
         let mut lines = Vec::from_iter(comments.map(|line| format!("-- {line}")));
-        let options = start
-            .options
-            .iter()
-            .map(|(key, value)| format!("{} = {}", quoted(key), quoted(value)));
-        lines.push(Vec::from_iter(options).join(",\n"));
-        writeln!(stdout(), "{}", lines.join("\n").trim_end())?;
+        let option =
+            |(key, value): (&String, &String)| format!("{} = {}", quoted(key), quoted(value));
+        lines.push(start.options.iter().map(option).join(",\n"));
+        print(lines.join("\n").trim_end())?;
     }
     Ok(())
 }
 
 /// Whether the name means a standalone snapshot of a deleted application. A snapshot of an existing
 /// application with the same name takes precedence.
-async fn is_left_behind(api: &mut Api, application: &str, snapshot: &str) -> anyhow::Result<bool> {
+async fn is_left_behind(api: &Api, application: &str, snapshot: &str) -> anyhow::Result<bool> {
     match find(api, application, snapshot, false).await {
         Ok(Some(_)) => Ok(false),
         Err(error) if !is_not_found(&error) => Err(error),
@@ -157,7 +140,7 @@ async fn is_left_behind(api: &mut Api, application: &str, snapshot: &str) -> any
 }
 
 async fn find(
-    api: &mut Api,
+    api: &Api,
     application: &str,
     name: &str,
     is_standalone: bool,
@@ -168,12 +151,9 @@ async fn find(
     }
     let snapshot = name.to_owned();
     let request = v1::ListStandaloneSnapshotsRequest { snapshot };
-    let mut listed = api
-        .list_standalone_snapshots(request)
-        .await?
-        .snapshots
-        .into_iter();
-    Ok(listed
-        .find(|it| it.application == application)
-        .and_then(|it| it.snapshot))
+    let listed = api.list_standalone_snapshots(request).await?.snapshots;
+    let found = listed
+        .into_iter()
+        .find(|listed| listed.application == application);
+    Ok(found.and_then(|listed| listed.snapshot))
 }

@@ -1,6 +1,6 @@
 //! `weir app state`: lists an application's state tables, or queries them. Doc comments on arguments are the `--help` texts.
 
-use std::io::{Write, stdout};
+use std::io::Write;
 
 use anyhow::Context;
 use clap::Args;
@@ -10,16 +10,13 @@ use weir_common::problem::Problem;
 use weir_proto::v1;
 use weir_session::column_list;
 
-use crate::args::NameArgs;
-use crate::args::{ClusterCommand, OutputFormat, SqlCommand};
-use crate::client::{connect, given_or_configured};
+use super::api::Command;
+use crate::args::{OutputFormat, SqlCommand};
 use crate::output::listing::{lines, table, time};
 use crate::output::terminal::{notice, printable};
 
 #[derive(Debug, Clone, Args)]
 pub struct StateArgs {
-    #[command(flatten)]
-    pub application: NameArgs,
     /// SQL query on the state tables. Without it, they are listed.
     query: Option<String>,
     /// Read this snapshot instead of the latest checkpoint.
@@ -27,42 +24,30 @@ pub struct StateArgs {
     snapshot: Option<String>,
 }
 
-pub async fn run(config: &Config, args: StateArgs) -> anyhow::Result<()> {
-    let NameArgs { name, cluster } = args.application;
+pub async fn run(config: &Config, command: Command, args: StateArgs) -> anyhow::Result<()> {
+    let Command { api, name, format } = command;
     let request = v1::GetStateTablesRequest {
         application: name,
         snapshot: args.snapshot.unwrap_or_default(),
     };
-    let service = connect(config, &cluster.jobmanager)?;
-    let answer = service.client.inspect().get_state_tables(request).await;
+    let answer = api.cluster.client.inspect().get_state_tables(request).await;
     let state = answer.map_err(Problem::from)?.into_inner();
-    if cluster.format == OutputFormat::Text {
+    if format == OutputFormat::Text {
         notice(&format!("State as of {}.", time(state.created_ms)));
     }
-    match (args.query, cluster.format) {
-        (Some(sql), _) => query(config, cluster, &state.script, sql).await?,
-        (None, OutputFormat::Text) => writeln!(stdout(), "{}", tables_text(&state))?,
-        (None, OutputFormat::Json) => writeln!(stdout(), "{}", tables_json(&state))?,
-    }
-    Ok(())
-}
-
-async fn query(
-    config: &Config,
-    cluster: ClusterCommand,
-    declarations: &str,
-    sql: String,
-) -> anyhow::Result<()> {
+    let Some(sql) = args.query else {
+        return format.print(tables_text(&state), tables_json(&state));
+    };
     // In an init file, they do not shift the positions in the query's errors.
     let mut init = tempfile::NamedTempFile::new().context("cannot create a temporary file")?;
-    init.write_all(declarations.as_bytes())
+    init.write_all(state.script.as_bytes())
         .context("cannot write a temporary file")?;
     let command = SqlCommand {
         execute: Some(sql),
         init: vec![init.path().to_owned()],
-        format: cluster.format.into(),
+        format: format.into(),
         parallelism: Some(1),
-        jobmanager: given_or_configured(config, &cluster.jobmanager),
+        jobmanager: api.addresses,
         ..SqlCommand::default()
     };
     crate::develop::sql::run(config.clone(), command).await
@@ -72,11 +57,7 @@ fn tables_text(state: &v1::GetStateTablesResponse) -> String {
     let mut list = table(&["TABLE", "OPERATOR", "COLUMNS"]);
     for table in &state.tables {
         let operator = format!("{} ({:.8})", table.operator_name, table.operator_uid);
-        list.add_row(vec![
-            table.name.clone(),
-            operator,
-            column_list(&table.columns),
-        ]);
+        list.add_row([table.name.clone(), operator, column_list(&table.columns)]);
     }
     printable(&lines(list).join("\n"))
 }

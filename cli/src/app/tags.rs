@@ -27,6 +27,13 @@ pub fn project_of(application: &v1::ApplicationSummary) -> Option<&str> {
     Some(application.tags.get(PROJECT)?.trim_end_matches(PRUNED))
 }
 
+pub fn was_pruned(application: &v1::ApplicationSummary) -> bool {
+    application
+        .tags
+        .get(PROJECT)
+        .is_some_and(|id| id.ends_with(PRUNED))
+}
+
 /// Refuses the application of another project or environment. An environment can use what was deployed without one.
 pub fn check_owner(project: &Project, application: &v1::ApplicationSummary) -> Result<(), Problem> {
     let (name, id) = (&application.name, project.id());
@@ -71,9 +78,7 @@ impl Tags {
         );
         let mut wanted = declared.unwrap_or_else(|| current.clone());
         let project = definition.project().filter(|_| is_member);
-        let id = project
-            .map(|project| project.id())
-            .or(current.get(PROJECT).cloned());
+        let id = project.map(Project::id).or(current.get(PROJECT).cloned());
         wanted.extend(id.map(|id| (PROJECT.to_owned(), id)));
         Ok(Self { current, wanted })
     }
@@ -90,14 +95,11 @@ impl Tags {
     }
 
     /// A deployment only adds tags.
-    pub async fn remove_others(&self, api: &mut Api, name: &str) -> anyhow::Result<()> {
-        let others = self
-            .current
-            .keys()
-            .filter(|key| !self.wanted.contains_key(*key));
+    pub async fn remove_others(&self, api: &Api, name: &str) -> anyhow::Result<()> {
+        let is_unwanted = |key: &&String| !self.wanted.contains_key(*key);
         let request = v1::UpdateMetadataRequest {
             name: name.to_owned(),
-            remove_tags: others.cloned().collect(),
+            remove_tags: self.current.keys().filter(is_unwanted).cloned().collect(),
             ..Default::default()
         };
         if !request.remove_tags.is_empty() {

@@ -1,6 +1,7 @@
 //! The output of `weir app` for people. Tables fit the terminal, or else 80 columns.
 
 use comfy_table::{Cell, Color, Table};
+use itertools::Itertools;
 use weir_application::health::without_stack_frames;
 use weir_application::spec::SpecExt;
 use weir_common::units::{format_bytes, format_duration};
@@ -16,8 +17,6 @@ use crate::client::jobs::state_name;
 use crate::output::listing::{fit, lines, table, time, with_command_apart, wrap};
 use crate::output::row_problems;
 use crate::output::terminal::{Stream, notice, printable};
-
-const DEFAULT_COLUMNS: usize = 80;
 
 pub fn headline(summary: &v1::ApplicationSummary) -> String {
     let status = match summary.status() {
@@ -36,7 +35,7 @@ pub fn kind(operation: &v1::ApplicationOperation) -> String {
 
 /// A line for standard error, wrapped on a terminal.
 pub fn wrapped(line: &str) -> String {
-    wrap(&printable(line), Stream::Stderr.size().map(|it| it.columns))
+    wrap(&printable(line), Stream::Stderr.columns())
 }
 
 pub fn warn(warnings: &[String]) {
@@ -45,10 +44,17 @@ pub fn warn(warnings: &[String]) {
     }
 }
 
+/// Prints a verdict and the lines that follow it on standard error.
+pub fn announce(verdict: Option<&v1::EditVerdict>, lines: &[String]) {
+    crate::output::verdict::announce(verdict);
+    lines.iter().for_each(|line| notice(&wrapped(line)));
+}
+
 pub fn applications(applications: &[v1::ApplicationSummary]) -> String {
     let mut table = table(&["NAME", "STATUS", "HEALTH", "VERSION", "PARALLELISM", "LAG"]);
     for summary in applications {
         let is_stopped = summary.status() == v1::ApplicationStatus::Ready;
+        let parallelism = (!is_stopped).then(|| summary.parallelism.to_string());
         table.add_row([
             Cell::new(&summary.name),
             Cell::new(status_name(summary.status())),
@@ -57,11 +63,7 @@ pub fn applications(applications: &[v1::ApplicationSummary]) -> String {
                 .as_ref()
                 .map_or_else(|| Cell::new(dash()), health_cell),
             Cell::new(summary.version),
-            Cell::new(if is_stopped {
-                dash()
-            } else {
-                summary.parallelism.to_string()
-            }),
+            Cell::new(parallelism.unwrap_or_else(dash)),
             Cell::new(summary.lag_ms.map_or_else(dash, format_duration)),
         ]);
     }
@@ -87,18 +89,16 @@ pub fn status(response: &v1::GetApplicationResponse) -> String {
     let spec = version.spec.unwrap_or_default();
     let health = summary.health.clone().unwrap_or_default();
     let job = response.job.as_ref().and_then(|it| it.job.as_ref());
-    let tags = summary
-        .tags
-        .iter()
-        .map(|(key, value)| format!("{key}={value}"));
+    let tag = |(key, value)| format!("{key}={value}");
     // The health names the cause only of a restart loop, or of a failed job.
     let is_healthy = health.condition() == Condition::Healthy;
     let last_failure =
         job.filter(|job| job.restarts > 0 && (is_healthy || health.cause.is_empty()));
+    let last_failure = last_failure.map_or_default(|job| without_stack_frames(&job.error));
     let mut fields = vec![
         ("description", spec.description.clone()),
         ("managed by", summary.owner.clone()),
-        ("tags", Vec::from_iter(tags).join(", ")),
+        ("tags", summary.tags.iter().map(tag).join(", ")),
         ("health", words(condition_name(&health))),
         ("  cause", health.cause),
         ("  next step", health.next_step),
@@ -108,10 +108,7 @@ pub fn status(response: &v1::GetApplicationResponse) -> String {
         ("parallelism", parallelism(&summary, &spec)),
         ("autoscaler", response.autoscaling.clone()),
         ("job", job.map(job_line).unwrap_or_default()),
-        (
-            "  last failure",
-            last_failure.map_or_default(|job| without_stack_frames(&job.error)),
-        ),
+        ("  last failure", last_failure),
         ("output", uncommitted_output(response).unwrap_or_default()),
     ];
     fields.extend(response.replication_slots.iter().map(|slot| {
@@ -119,27 +116,23 @@ pub fn status(response: &v1::GetApplicationResponse) -> String {
             || "the server's log if it exists (checked only while the job runs)".to_owned(),
             |size| format!("{} of log", format_bytes(size)),
         );
-        (
-            "replication slot",
-            format!("{} of table {}, retains {retained}", slot.name, slot.table),
-        )
+        let slot = format!("{} of table {}, retains {retained}", slot.name, slot.table);
+        ("replication slot", slot)
     }));
     fields.extend(response.job.iter().flat_map(row_problems::fields));
     fields.extend(backups(response, &spec));
     if let Some(operation) = &response.operation {
         let (title, result) = (title(operation), result(operation));
         let began = ago(response, operation.started_ms);
+        let latest = format!("{title}, {result}, began {began}");
         fields.extend([
-            (
-                "latest operation",
-                format!("{title}, {result}, began {began}"),
-            ),
+            ("latest operation", latest),
             ("  step", current_step(operation)),
             ("  progress", response.progress.clone()),
             ("  error", without_stack_frames(&operation.error)),
         ]);
     }
-    let columns = Stream::Stdout.size().map(|size| size.columns);
+    let columns = Stream::Stdout.columns();
     let fields = fields.into_iter().filter(|(_, value)| !value.is_empty());
     let fields = fields.map(|(label, value)| format!("{label}: {}", printable(&value)));
     let all = std::iter::once(headline(&summary)).chain(fields);
@@ -156,17 +149,16 @@ fn backups(
     let checkpoints = response.job.iter().flat_map(|job| &job.checkpoints);
     let checkpoints = checkpoints.filter(|it| !it.savepoint);
     if let Some(it) = checkpoints.max_by_key(|it| it.checkpoint_id) {
-        let id = it.checkpoint_id.to_string();
-        fields.push((
-            "latest checkpoint",
-            describe(&id, it.state_bytes, it.completed_ms),
-        ));
+        let latest = describe(
+            &it.checkpoint_id.to_string(),
+            it.state_bytes,
+            it.completed_ms,
+        );
+        fields.push(("latest checkpoint", latest));
     }
     if let Some(it) = &response.latest_snapshot {
-        fields.push((
-            "latest snapshot",
-            describe(&it.name, it.state_bytes, it.created_ms),
-        ));
+        let latest = describe(&it.name, it.state_bytes, it.created_ms);
+        fields.push(("latest snapshot", latest));
     }
     if let Some(it) = spec.snapshots.as_ref().filter(|it| !it.schedule.is_empty()) {
         let schedule = format!("{} (UTC), keeps {}", it.schedule, spec.snapshots_kept());
@@ -204,19 +196,14 @@ fn job_line(job: &v1::JobSummary) -> String {
 }
 
 fn current_step(operation: &v1::ApplicationOperation) -> String {
-    let step = operation
-        .steps
-        .last()
-        .filter(|_| operation.status() == Status::InProgress);
-    step.map(|it| it.description.clone()).unwrap_or_default()
+    let is_running = operation.status() == Status::InProgress;
+    let step = operation.steps.last().filter(|_| is_running);
+    step.map_or_default(|step| step.description.clone())
 }
 
 fn title(operation: &v1::ApplicationOperation) -> String {
-    let (kind, from, to) = (
-        kind(operation),
-        operation.from_version,
-        operation.to_version,
-    );
+    let kind = kind(operation);
+    let (from, to) = (operation.from_version, operation.to_version);
     match operation.kind() {
         Kind::Snapshot | Kind::DeleteSnapshot => format!("{kind} {}", operation.snapshot),
         _ if from != 0 && to != 0 && from != to => format!("{kind} from version {from} to {to}"),
@@ -255,12 +242,11 @@ pub fn history(response: &v1::GetHistoryResponse, progress: &str) -> String {
         if !["", "anonymous"].contains(&operation.requested_by.as_str()) {
             details[0] += &format!(" by {}", operation.requested_by);
         }
-        details.extend(
-            [&operation.reason, &without_stack_frames(&operation.error)]
-                .into_iter()
-                .filter(|it| !it.is_empty())
-                .cloned(),
-        );
+        let causes = [
+            operation.reason.clone(),
+            without_stack_frames(&operation.error),
+        ];
+        details.extend(causes.into_iter().filter(|cause| !cause.is_empty()));
         if backfill::is_in_progress(operation) && !progress.is_empty() {
             details.push(progress.to_owned());
         }
@@ -293,15 +279,11 @@ pub fn standalone_snapshots(snapshots: &[v1::StandaloneSnapshot]) -> String {
     let mut table = table(&["NAME", "CREATED", "APPLICATION", "SIZE"]);
     for listed in snapshots {
         let snapshot = listed.snapshot.clone().unwrap_or_default();
-        let mark = if listed.application_deleted {
-            " (deleted)"
-        } else {
-            ""
-        };
+        let mark = listed.application_deleted.then_some(" (deleted)");
         table.add_row([
             snapshot.name.clone(),
             time(snapshot.created_ms),
-            format!("{}{mark}", listed.application),
+            listed.application.clone() + mark.unwrap_or_default(),
             size_or_status(&snapshot),
         ]);
     }
@@ -324,35 +306,37 @@ pub fn dry_run(name: &str, response: &v1::DeployApplicationResponse) -> String {
         Change::Policy => format!("version {version} would apply without a restart"),
         Change::Update | Change::Unspecified => format!("version {version} would replace the job"),
     };
-    let mut lines = backfill::plan_or_hint(
-        response.verdict.as_ref(),
-        response.backfill.as_ref(),
-        "deploy",
-    );
-    let connected: Vec<&str> = (response.connections.iter())
-        .filter(|connection| connection.error.is_empty())
-        .map(|connection| connection.table.as_str())
-        .collect();
-    if !connected.is_empty() {
-        lines.push(format!("Connection check passed: {}", connected.join(", ")));
+    let mut lines = backfill::of_deployment(response, "deploy");
+    let passed = response
+        .connections
+        .iter()
+        .filter(|table| table.error.is_empty());
+    let passed = passed.map(|connection| &connection.table).join(", ");
+    if !passed.is_empty() {
+        lines.push(format!("Connection check passed: {passed}"));
     }
     // In a backfill, and in a new application without a savepoint, every operator begins empty.
-    let is_new = response.change() == Change::Create
-        && response
-            .effects
-            .iter()
-            .all(|effect| effect.action == "rebuild");
-    let effects = (response.backfill.is_none() && !is_new).then_some(response.effects.as_slice());
-    let headline = format!(
-        "{name}: {change} (dry run)\n{}",
-        changes(&response.changes, "  ")
-    );
-    outlook(
-        printable(headline.trim_end()),
-        response.verdict.as_ref(),
-        &lines,
-        effects.unwrap_or_default(),
-    )
+    let is_new = response.change() == Change::Create && begins_empty(response);
+    let effects = (response.backfill.is_none() && !is_new).then_some(&response.effects[..]);
+    let (verdict, changed) = (response.verdict.as_ref(), changes(&response.changes, "  "));
+    let headline = format!("{name}: {change} (dry run)\n{changed}");
+    outlook(&headline, verdict, &lines, effects.unwrap_or_default())
+}
+
+pub fn begins_empty(response: &v1::DeployApplicationResponse) -> bool {
+    response
+        .effects
+        .iter()
+        .all(|effect| effect.action == "rebuild")
+}
+
+/// One line for each operator that does not keep its state.
+pub fn lost_state(response: &v1::DeployApplicationResponse) -> impl Iterator<Item = String> {
+    let lost = response
+        .effects
+        .iter()
+        .filter(|effect| effect.action != "keep");
+    lost.map(|effect| format!("{}: {} ({})", effect.operator, effect.action, effect.reason))
 }
 
 /// `plan` follows the verdict.
@@ -368,19 +352,25 @@ pub fn rollback_dry_run(
         .map_or(0, |operation| operation.to_version);
     let changed = changes(changed, "  ");
     let headline = format!("{name}: would return to version {version} (dry run)\n{changed}");
-    let headline = printable(headline.trim_end());
-    outlook(headline, response.verdict.as_ref(), plan, &response.effects)
+    outlook(
+        &headline,
+        response.verdict.as_ref(),
+        plan,
+        &response.effects,
+    )
 }
 
 fn outlook(
-    headline: String,
+    headline: &str,
     verdict: Option<&v1::EditVerdict>,
     lines: &[String],
     effects: &[v1::StateEffect],
 ) -> String {
     let verdict = verdict.map(crate::output::verdict::sentence);
     let details = verdict.iter().chain(lines).map(|line| wrapped(line));
-    let text = Vec::from_iter(std::iter::once(headline).chain(details)).join("\n");
+    let text = std::iter::once(printable(headline.trim_end()))
+        .chain(details)
+        .join("\n");
     if effects.is_empty() {
         return text;
     }
@@ -408,14 +398,7 @@ pub fn log_line(line: &v1::LogLine) -> String {
 
 /// The column `wrapping` gives way if the table is too wide.
 fn render(mut table: Table, wrapping: usize) -> String {
-    let columns = Stream::Stdout
-        .size()
-        .map_or(DEFAULT_COLUMNS, |it| it.columns);
-    fit(
-        &mut table,
-        wrapping,
-        u16::try_from(columns).unwrap_or(u16::MAX),
-    );
+    fit(&mut table, wrapping, Stream::Stdout.columns());
     lines(table).join("\n")
 }
 

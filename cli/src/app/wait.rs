@@ -1,80 +1,46 @@
 //! Follows an operation to its end and reports the outcome.
 
-use std::io::{Write, stdout};
 use std::time::Duration;
 
 use anyhow::{Context, anyhow};
 use serde_json::{Value, json};
-use weir_common::config::Config;
 use weir_common::problem::{ErrorCode, Problem};
 use weir_common::units::format_duration;
 use weir_proto::v1;
 use weir_proto::v1::application_operation::{Kind, Status};
 use weir_status::application as json;
 
-use super::api::{Api, LONG_POLL, is_not_found};
+use super::api::{Command, LONG_POLL, is_not_found};
 use super::args::WaitArgs;
 use super::progress::Progress;
 use super::text;
-use crate::args::NameArgs;
 use crate::args::OutputFormat;
 use crate::output::errors::{Interrupted, reported};
+use crate::output::terminal::print;
 use crate::process::Interrupts;
 
 /// Keeps the loop from spinning if the service answers without waiting.
 const POLL_PAUSE: Duration = Duration::from_millis(10);
 
-/// A command that changes one application.
-pub struct Command {
-    pub api: Api,
-    pub name: String,
-    format: OutputFormat,
-    wait: WaitArgs,
-}
+/// `None` if the request has changed nothing.
+pub type Operation = Option<v1::ApplicationOperation>;
 
 impl Command {
-    pub fn new(config: &Config, target: NameArgs, wait: WaitArgs) -> anyhow::Result<Self> {
-        let api = Api::new(config, &target.cluster)?;
-        Ok(Self::with_api(
-            api,
-            target.name,
-            target.cluster.format,
-            wait,
-        ))
-    }
-
-    pub fn with_api(api: Api, name: String, format: OutputFormat, wait: WaitArgs) -> Self {
-        Self {
-            api,
-            name,
-            format,
-            wait,
-        }
-    }
-
-    pub async fn complete(
-        mut self,
-        operation: Option<v1::ApplicationOperation>,
-    ) -> anyhow::Result<()> {
-        let operation = self.follow(operation).await?;
+    pub async fn complete(&self, operation: Operation, wait: &WaitArgs) -> anyhow::Result<()> {
+        let operation = self.follow(operation, wait).await?;
         self.report(operation, json!({})).await
     }
 
     /// Returns the operation once it has ended, or at once with `--no-wait`.
-    pub async fn follow(
-        &mut self,
-        operation: Option<v1::ApplicationOperation>,
-    ) -> anyhow::Result<Option<v1::ApplicationOperation>> {
+    pub async fn follow(&self, operation: Operation, wait: &WaitArgs) -> anyhow::Result<Operation> {
         let operation = match operation {
-            Some(operation) if !self.wait.no_wait => operation,
+            Some(operation) if !wait.no_wait => operation,
             other => return Ok(other),
         };
         let mut interrupts = Interrupts::catch()?;
-        let timeout = self.wait.timeout.unwrap_or(Duration::MAX);
-        let continues = format!(
-            "operation {} continues; see `weir app status {}`",
-            operation.id, self.name
-        );
+        let timeout = wait.timeout.unwrap_or(Duration::MAX);
+        let (id, name) = (operation.id, &self.name);
+        let continues = format!("operation {id} continues; see `weir app status {name}`");
         let interruption = interruption(&self.name, &operation);
         tokio::select! {
             ended = self.poll(operation) => ended.map(Some),
@@ -87,15 +53,15 @@ impl Command {
     }
 
     async fn poll(
-        &mut self,
+        &self,
         mut operation: v1::ApplicationOperation,
     ) -> anyhow::Result<v1::ApplicationOperation> {
-        let mut progress = Progress::new();
+        let (mut progress, id, name) = (Progress::new(), operation.id, &self.name);
         progress.update(&operation, "");
         while operation.status() == Status::InProgress {
             let request = v1::GetOperationRequest {
-                name: self.name.clone(),
-                id: operation.id,
+                name: name.clone(),
+                id,
                 wait_ms: LONG_POLL.as_secs() * 1000,
                 known_steps: u32::try_from(operation.steps.len()).unwrap_or(u32::MAX),
             };
@@ -110,9 +76,7 @@ impl Command {
                     String::new()
                 }
                 Err(error) => {
-                    let context =
-                        format!("cannot follow operation {} of {}", operation.id, self.name);
-                    return Err(error.context(context));
+                    return Err(error.context(format!("cannot follow operation {id} of {name}")));
                 }
             };
             progress.update(&operation, &waiting_for);
@@ -122,11 +86,7 @@ impl Command {
     }
 
     /// Prints the outcome, in JSON together with `fields`. Fails if the operation has failed.
-    pub async fn report(
-        mut self,
-        operation: Option<v1::ApplicationOperation>,
-        mut fields: Value,
-    ) -> anyhow::Result<()> {
+    pub async fn report(&self, operation: Operation, mut fields: Value) -> anyhow::Result<()> {
         let name = self.name.clone();
         let json = operation.as_ref().map(json::operation);
         let operation = operation.unwrap_or_default();
@@ -137,14 +97,14 @@ impl Command {
         if self.format == OutputFormat::Json {
             fields["name"] = name.into();
             fields["operation"] = json.into();
-            writeln!(stdout(), "{fields}")?;
+            print(fields)?;
         } else if let Ok(outcome) = &outcome {
-            writeln!(stdout(), "{outcome}")?;
+            print(outcome)?;
         }
         outcome.map(drop)
     }
 
-    async fn outcome(&mut self, operation: &v1::ApplicationOperation) -> anyhow::Result<String> {
+    async fn outcome(&self, operation: &v1::ApplicationOperation) -> anyhow::Result<String> {
         let (name, snapshot) = (&self.name, &operation.snapshot);
         let suffix = match (operation.status(), operation.kind()) {
             (Status::InProgress, _) => {
@@ -170,28 +130,22 @@ pub fn has_succeeded(operation: &v1::ApplicationOperation) -> bool {
 
 /// The error after Ctrl-C.
 fn interruption(name: &str, operation: &v1::ApplicationOperation) -> anyhow::Error {
-    if operation.backfill {
-        anyhow!(Interrupted("interrupted")).context(format!(
-            "interrupted; the backfill continues: `weir app status {name}` shows its progress, \
-             and `weir app cancel-backfill {name}` cancels it"
-        ))
+    let what = if operation.backfill {
+        format!(
+            "the backfill continues: `weir app status {name}` shows its progress, and `weir app cancel-backfill {name}` cancels it"
+        )
     } else {
-        anyhow!(Interrupted(
-            "interrupted; the operation continues, and `weir app status` shows its progress"
-        ))
-    }
+        "the operation continues, and `weir app status` shows its progress".to_owned()
+    };
+    anyhow!(Interrupted("interrupted")).context(format!("interrupted; {what}"))
 }
 
 fn failure(name: &str, operation: &v1::ApplicationOperation) -> Option<anyhow::Error> {
+    let from = operation.from_version;
     let outcome = match operation.status() {
         Status::Unspecified | Status::InProgress | Status::Successful => return None,
         Status::Cancelled => "was cancelled".to_owned(),
-        _ if operation.rolled_back => {
-            format!(
-                "failed and was rolled back to version {}",
-                operation.from_version
-            )
-        }
+        _ if operation.rolled_back => format!("failed and was rolled back to version {from}"),
         Status::Failed => "failed".to_owned(),
     };
     let kind = text::kind(operation);

@@ -30,9 +30,7 @@ impl ProgramArgs {
             (self.properties.is_some(), "--properties"),
             (!self.arguments.is_empty(), "an argument after --"),
         ];
-        options
-            .into_iter()
-            .find_map(|(given, name)| given.then_some(name))
+        Some(options.into_iter().find(|(is_given, _)| *is_given)?.1)
     }
 }
 
@@ -45,6 +43,11 @@ pub struct PlanProgramArgs {
     #[arg(long, value_name = "DIR")]
     pub output: PathBuf,
     /// The file of an artifact that has no content. Can be repeated.
-    #[arg(long = "artifact", value_name = "SHA256=PATH")]
-    pub artifacts: Vec<String>,
+    #[arg(long = "artifact", value_name = "SHA256=PATH", value_parser = artifact)]
+    pub artifacts: Vec<(String, PathBuf)>,
+}
+
+fn artifact(text: &str) -> Result<(String, PathBuf), &'static str> {
+    let (hash, path) = text.split_once('=').ok_or("expected SHA256=PATH")?;
+    Ok((hash.to_owned(), path.into()))
 }

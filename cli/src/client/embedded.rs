@@ -12,7 +12,7 @@ use weir_session::Cluster;
 use weir_taskmanager::{KeptMeters, TaskManager, TaskManagerHandle, TaskManagerOptions};
 
 use crate::client;
-use crate::output::terminal;
+use crate::output::{row_problems, terminal};
 use crate::process::metrics_http;
 
 /// More than any script on a laptop asks for; a slot that is not used costs nothing.
@@ -23,26 +23,37 @@ pub struct EmbeddedCluster {
     job_manager: JobManagerHandle,
     task_manager: TaskManagerHandle,
     folder: tempfile::TempDir,
-    slots: u32,
+    /// It needs no credentials, because this cluster knows its user by the connection.
+    pub client: Cluster,
+    pub slots: u32,
+    meters: Option<KeptMeters>,
 }
 
 impl EmbeddedCluster {
-    /// Starts both, on free ports.
-    pub async fn start(config: &Config, slots: u32) -> anyhow::Result<Self> {
+    /// Starts both, on free ports. Removes TLS and authentication from `config`.
+    pub async fn start(config: &mut Config, slots: u32) -> anyhow::Result<Self> {
+        // It runs for one user with that user's rights.
+        config.local_paths.allowed = None;
+        config.tls = None;
+        let started = Self::start_both(config, slots.max(SLOTS)).await;
+        started.context("cannot start the embedded cluster")
+    }
+
+    async fn start_both(of_client: &mut Config, slots: u32) -> anyhow::Result<Self> {
         let folder = private_files::temporary()
             .prefix("weir-")
             .tempdir()
             .context("cannot create a temporary directory")?;
+        let mut config = of_client.clone();
+        of_client.auth = AuthConfig::default();
         let readiness = metrics_http::Readiness::default();
         // A cluster that was started with the same configuration file may have the port.
         if let Some(address) = config.metrics_address
-            && let Err(error) = metrics_http::serve(address, readiness.clone(), None).await
+            && let Err(error) = metrics_http::serve(address, readiness.clone()).await
         {
             terminal::notice(&format!("warning: metrics are not served: {error:#}"));
         }
-        let mut config = config.clone();
         let loopback = SocketAddr::from(([127, 0, 0, 1], 0));
-        config.tls = None;
         // The configuration may be that of an open service. It opens this cluster only where it could not run otherwise.
         config.auth = AuthConfig {
             allow_anonymous: config.auth.allow_anonymous && LocalUser::check_support().is_err(),
@@ -59,51 +70,31 @@ impl EmbeddedCluster {
         config.taskmanager.bind = loopback;
         config.taskmanager.advertise = None;
         config.taskmanager.data_dir = folder.path().join("taskmanager");
-        let slots = slots.max(SLOTS);
         config.taskmanager.slots = slots;
         let job_manager = JobManager::start_embedded(config.clone(), CONNECTORS).await?;
         config.taskmanager.jobmanagers = vec![job_manager.address().to_string()];
         let task_manager =
             TaskManager::start_with(TaskManagerOptions::from_config(&config, CONNECTORS)).await?;
         readiness.follow(task_manager.readiness());
+        let checkpoints = format!("file://{}", folder.path().join("checkpoints").display());
+        let client = Cluster {
+            temporary_checkpoints: Some(checkpoints),
+            ..client::connect(of_client, &config.taskmanager.jobmanagers)?
+        };
         Ok(Self {
             job_manager,
             task_manager,
             folder,
+            client,
             slots,
+            meters: None,
         })
     }
 
-    /// A client. Removes TLS and authentication from `config`, because this cluster knows its user by the connection.
-    pub fn connect(&self, config: &mut Config) -> anyhow::Result<Cluster> {
-        config.tls = None;
-        config.auth = AuthConfig::default();
-        Ok(Cluster {
-            temporary_checkpoints: Some(self.checkpoint_directory()),
-            ..client::connect(config, &[self.address()])?
-        })
-    }
-
-    /// For the jobs that start from now on.
-    pub fn keep_meters(&self) -> KeptMeters {
-        self.task_manager.keep_meters()
-    }
-
-    pub fn slots(&self) -> u32 {
-        self.slots
-    }
-
-    /// HOST:PORT of the job manager.
-    pub fn address(&self) -> String {
-        self.job_manager.address().to_string()
-    }
-
-    /// Where jobs keep their checkpoints unless the script says otherwise.
-    pub fn checkpoint_directory(&self) -> String {
-        format!(
-            "file://{}",
-            self.folder.path().join("checkpoints").display()
-        )
+    /// Makes [`Self::shutdown`] print the row problems of the jobs that start from now on.
+    pub fn reporting_row_problems(mut self) -> Self {
+        self.meters = Some(self.task_manager.keep_meters());
+        self
     }
 
     /// Where the savepoints go that only serve to commit a job's output on exit.
@@ -115,5 +106,6 @@ impl EmbeddedCluster {
     pub async fn shutdown(self) {
         self.task_manager.shutdown().await;
         self.job_manager.shutdown().await;
+        self.meters.iter().for_each(row_problems::warn);
     }
 }

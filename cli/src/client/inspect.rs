@@ -1,17 +1,16 @@
 //! `weir job sample` and `weir job stacks`, for jobs and applications. Doc comments on arguments are the `--help` texts.
 
-use std::io::{Write, stdout};
 use std::time::Duration;
 
 use clap::Args;
+use itertools::Itertools as _;
 use serde_json::json;
 use weir_common::config::Config;
 use weir_common::problem::Problem;
 use weir_proto::v1::{self, sql_row::Kind};
 use weir_session::Cluster;
 
-use crate::args::{JobCommand, NameArgs, OutputFormat, duration};
-use crate::client::connect;
+use crate::args::{JobCommand, OutputFormat, duration, millis};
 use crate::output::listing::{lines, table};
 use crate::output::terminal::{notice, printable};
 
@@ -30,25 +29,15 @@ pub struct SampleArgs {
 
 /// An application or a job.
 pub struct Subject {
-    cluster: Cluster,
-    format: OutputFormat,
-    application: String,
-    job_id: String,
+    pub cluster: Cluster,
+    pub format: OutputFormat,
+    pub application: String,
+    pub job_id: String,
 }
 
 impl Subject {
-    pub fn application(config: &Config, args: NameArgs) -> anyhow::Result<Self> {
-        Ok(Self {
-            cluster: connect(config, &args.cluster.jobmanager)?,
-            format: args.cluster.format,
-            application: args.name,
-            job_id: String::new(),
-        })
-    }
-
     pub async fn job(config: &Config, command: JobCommand) -> anyhow::Result<Self> {
-        let cluster = connect(config, &command.cluster.jobmanager)?;
-        let job_id = cluster.resolve(&command.job).await?;
+        let (cluster, job_id) = command.resolve(config).await?;
         Ok(Self {
             cluster,
             format: command.cluster.format,
@@ -67,18 +56,13 @@ impl Subject {
             job_id: self.job_id,
             operator: args.operator.unwrap_or_default(),
             max_rows: args.rows.unwrap_or(0),
-            duration_ms: args
-                .duration
-                .map_or(0, |limit| limit.as_millis().max(1) as u64),
+            duration_ms: millis(args.duration),
             format: format.into(),
         };
         let answer = self.cluster.client.inspect().sample_rows(request).await;
         for sample in answer.map_err(Problem::from)?.into_inner().samples {
-            let text = match self.format {
-                OutputFormat::Text => printable(&sample_text(&sample)),
-                OutputFormat::Json => sample_json(&sample),
-            };
-            writeln!(stdout(), "{text}")?;
+            self.format
+                .print(printable(&sample_text(&sample)), sample_json(&sample))?;
             for warning in &sample.warnings {
                 notice(&format!("warning: {}", printable(warning)));
             }
@@ -98,21 +82,13 @@ impl Subject {
                 "No worker is running. Only Flink programs and Python functions run in workers.",
             );
         }
-        for v1::WorkerStacks {
-            task_manager,
-            worker,
-            stacks,
-            error,
-        } in workers
-        {
-            let text = match self.format {
-                OutputFormat::Text => printable(&format!("{worker} on {task_manager}:\n{stacks}{error}")),
-                OutputFormat::Json => json!({
-                    "task_manager": task_manager, "worker": worker, "stacks": stacks, "error": error,
-                })
-                .to_string(),
-            };
-            writeln!(stdout(), "{text}")?;
+        for found in workers {
+            let (worker, host) = (found.worker, found.task_manager);
+            let (stacks, error) = (found.stacks, found.error);
+            let text = printable(&format!("{worker} on {host}:\n{stacks}{error}"));
+            let object =
+                json!({"task_manager": host, "worker": worker, "stacks": stacks, "error": error});
+            self.format.print(text, object)?;
         }
         Ok(())
     }
@@ -132,13 +108,9 @@ fn sample_text(sample: &v1::OperatorSample) -> String {
     header.extend(sample.columns.iter().map(|column| column.name.as_str()));
     let mut rows = table(&header);
     for row in &sample.rows {
-        let mut cells = vec![symbol(row)];
-        cells.extend(
-            row.values
-                .iter()
-                .map(|value| value.text.as_deref().unwrap_or("<NULL>")),
-        );
-        rows.add_row(cells);
+        let texts = row.values.iter().map(|value| value.text.as_deref());
+        let cells = texts.map(|text| text.unwrap_or("<NULL>"));
+        rows.add_row(std::iter::once(symbol(row)).chain(cells));
     }
     let note = if sample.truncated {
         "The sample has ended at its size limit.\n"
@@ -154,26 +126,22 @@ fn sample_text(sample: &v1::OperatorSample) -> String {
 /// The values are JSON already, and parsing them would round decimals.
 fn sample_json(sample: &v1::OperatorSample) -> String {
     let object = |row: &v1::SqlRow| {
-        let members = sample
+        let mut members = sample
             .columns
             .iter()
             .zip(&row.values)
             .map(|(column, value)| {
-                format!(
-                    "{}:{}",
-                    json!(column.name),
-                    value.text.as_deref().unwrap_or("null")
-                )
+                let text = value.text.as_deref().unwrap_or("null");
+                format!("{}:{text}", json!(column.name))
             });
-        format!("{{{}}}", members.collect::<Vec<_>>().join(","))
+        format!("{{{}}}", members.join(","))
     };
-    let rows: Vec<_> = sample.rows.iter().map(object).collect();
     let kinds: Vec<_> = sample.rows.iter().map(symbol).collect();
     format!(
         r#"{{"operator":{},"name":{},"rows":[{}],"kinds":{},"truncated":{},"warnings":{}}}"#,
         json!(sample.operator_uid),
         json!(sample.operator_name),
-        rows.join(","),
+        sample.rows.iter().map(object).join(","),
         json!(kinds),
         sample.truncated,
         json!(sample.warnings),

@@ -56,13 +56,9 @@ fn new_member(text: &str) -> Result<(u64, String), String> {
     let expected = || "expected ID=HOST:PORT, for example 4=10.0.0.4:6123".to_owned();
     let (id, address) = text.split_once('=').ok_or_else(expected)?;
     let id = id.trim().parse().map_err(|_| expected())?;
-    let port = address
-        .rsplit_once(':')
-        .map(|(_, port)| port.parse::<u16>());
-    match port {
-        Some(Ok(_)) => Ok((id, address.trim().to_owned())),
-        _ => Err(expected()),
-    }
+    let (_, port) = address.rsplit_once(':').ok_or_else(expected)?;
+    port.parse::<u16>().map_err(|_| expected())?;
+    Ok((id, address.trim().to_owned()))
 }
 
 #[derive(Debug, Clone, Args)]

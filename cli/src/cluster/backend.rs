@@ -22,27 +22,24 @@ pub struct ConfiguredBackend {
 impl ConfiguredBackend {
     /// Replaces port 0 in `jobmanager.bind` if child processes need to know the address.
     pub async fn open(config: &mut Config) -> anyhow::Result<Self> {
+        let mut opened = Self::default();
         match config.provisioner.backend {
-            ProvisionerBackend::None => Ok(Self::default()),
+            ProvisionerBackend::None => {}
             ProvisionerBackend::Process => {
                 check_limits(config)?;
                 config.jobmanager.bind = free_address(config.jobmanager.bind).await?;
                 let mut for_children = config.clone();
                 for_children.taskmanager.jobmanagers = job_manager_addresses(&config.jobmanager);
                 let children = ProcessBackend::open(&for_children).await?;
-                Ok(Self {
-                    backend: Some(Arc::new(children.clone())),
-                    children: Some(children),
-                })
+                opened.backend = Some(Arc::new(children.clone()));
+                opened.children = Some(children);
             }
             ProvisionerBackend::Kubernetes => {
                 check_limits(config)?;
-                Ok(Self {
-                    backend: Some(Arc::new(PodBackend::connect(config).await?)),
-                    children: None,
-                })
+                opened.backend = Some(Arc::new(PodBackend::connect(config).await?));
             }
         }
+        Ok(opened)
     }
 
     /// Stops child processes that no other job manager supervises. Pods keep running.
@@ -56,10 +53,8 @@ impl ConfiguredBackend {
 }
 
 fn check_limits(config: &Config) -> anyhow::Result<()> {
-    let (min, max) = (
-        config.provisioner.min_task_managers,
-        config.provisioner.max_task_managers,
-    );
+    let limits = &config.provisioner;
+    let (min, max) = (limits.min_task_managers, limits.max_task_managers);
     ensure!(
         max > 0,
         "provisioner.max_task_managers is 0; raise it, or set provisioner.backend to none"

@@ -3,15 +3,10 @@
 use std::net::{Ipv4Addr, SocketAddr};
 
 use anyhow::{Context, ensure};
-use axum::Router;
 use tokio::net::TcpListener;
 use weir_common::config::{Config, GatewayConfig, JobManagerConfig};
 use weir_gateway::Listener;
-use weir_jobmanager::JobManagerHandle;
 use weir_proto::transport;
-
-use crate::cluster::roles;
-use crate::process::Interrupts;
 
 /// Binds the port of a job manager's gateway, unless that is turned off.
 pub async fn listen(config: &Config) -> anyhow::Result<Option<Listener>> {
@@ -52,22 +47,6 @@ fn wants_default_port(config: &Config) -> bool {
     let mut ports = others.iter().flatten().map(SocketAddr::port);
     config.jobmanager.bind.port() == JobManagerConfig::default().bind.port()
         && !ports.any(|port| port == GatewayConfig::DEFAULT_BIND.port())
-}
-
-/// Serves the gateway, and shuts it and the job manager down when they are interrupted or have failed.
-pub async fn run(
-    mut handle: JobManagerHandle,
-    listener: Listener,
-    probes: Router,
-    interrupts: &mut Interrupts,
-) -> anyhow::Result<()> {
-    let url = listener.url();
-    let server = listener.serve(handle.api(), probes, weir_dashboard::file);
-    tracing::info!(url, "serving the HTTP gateway");
-    let ended = roles::until_ended(&mut handle, interrupts).await;
-    server.shutdown().await;
-    handle.shutdown().await;
-    ended
 }
 
 #[cfg(test)]

@@ -1,13 +1,13 @@
 //! Cluster membership: `weir cluster jobmanager add | remove | list` and `weir cluster taskmanager list`.
 
-use std::io::{Write, stdout};
-
-use serde_json::json;
+use comfy_table::Table;
+use serde_json::{Value, json};
+use weir_application::spec::nonzero;
 use weir_common::config::Config;
 use weir_common::problem::Problem;
 use weir_proto::v1;
 
-use crate::args::{ClusterCommand, OutputFormat};
+use crate::args::ClusterCommand;
 use crate::client::connect;
 use crate::cluster::args::MembersCommand;
 use crate::output::listing::table;
@@ -24,7 +24,6 @@ pub async fn run(config: &Config, command: MembersCommand) -> anyhow::Result<()>
             let added = client.client.jobs().add_job_manager(request.clone()).await;
             added.map_err(Problem::from)?;
             notice(&format!("Added job manager {id} at {}.", request.address));
-            Ok(())
         }
         MembersCommand::Remove { id, cluster } => {
             let client = connect(config, &cluster.jobmanager)?;
@@ -32,7 +31,6 @@ pub async fn run(config: &Config, command: MembersCommand) -> anyhow::Result<()>
             let removed = client.client.jobs().remove_job_manager(request).await;
             removed.map_err(Problem::from)?;
             notice(&format!("Removed job manager {id}."));
-            Ok(())
         }
         MembersCommand::RebuildQuorum => {
             let state = weir_jobmanager::rebuild_quorum(config)?;
@@ -41,27 +39,16 @@ pub async fn run(config: &Config, command: MembersCommand) -> anyhow::Result<()>
                 config.jobmanager.id,
                 state.applications().count()
             ));
-            Ok(())
         }
-        MembersCommand::List(cluster) => list_job_managers(config, cluster).await,
+        MembersCommand::List(cluster) => list_job_managers(config, cluster).await?,
     }
-}
-
-async fn describe(config: &Config, addresses: &[String]) -> anyhow::Result<v1::GetClusterResponse> {
-    Ok(connect(config, addresses)?.describe().await?)
+    Ok(())
 }
 
 async fn list_job_managers(config: &Config, command: ClusterCommand) -> anyhow::Result<()> {
-    let cluster = describe(config, &command.jobmanager).await?;
+    let cluster = connect(config, &command.jobmanager)?.describe().await?;
     let cluster_version = cluster.cluster_version;
-    let mut table = table(&[
-        "ID",
-        "ADDRESS",
-        "ROLE",
-        "STATE",
-        "VERSION",
-        "MAX CLUSTER VERSION",
-    ]);
+    let mut objects = Vec::new();
     for member in &cluster.job_manager_infos {
         let role = match (member.voter, member.address == cluster.leader) {
             (_, true) => "leader",
@@ -69,82 +56,51 @@ async fn list_job_managers(config: &Config, command: ClusterCommand) -> anyhow::
             (false, false) => "learner",
         };
         let state = if member.active { "up" } else { "silent" };
-        let version = reported(&member.version);
-        let supported = reported(&member.max_cluster_version);
-        if command.format == OutputFormat::Json {
-            let line = json!({
-                "id": member.id, "address": member.address, "role": role, "state": state,
-                "version": version, "max_cluster_version": supported,
-                "cluster_version": cluster_version,
-            });
-            writeln!(stdout(), "{line}")?;
-        }
-        table.add_row([
-            member.id.to_string(),
-            member.address.clone(),
-            role.to_owned(),
-            state.to_owned(),
-            cell(version),
-            cell(supported),
-        ]);
+        objects.push(json!({
+            "id": member.id, "address": member.address, "role": role, "state": state,
+            "version": nonzero(&*member.version), "cluster_version": cluster_version,
+            "max_cluster_version": nonzero(member.max_cluster_version),
+        }));
     }
-    if command.format == OutputFormat::Text {
-        writeln!(stdout(), "{table}\ncluster version: {cluster_version}")?;
-    }
-    Ok(())
+    let table = table_of(
+        &objects,
+        "id address role state version max_cluster_version",
+    );
+    let text = format!("{table}\ncluster version: {cluster_version}");
+    command.format.print_each(text, objects)
 }
 
 pub async fn list_task_managers(config: &Config, command: ClusterCommand) -> anyhow::Result<()> {
-    let cluster = describe(config, &command.jobmanager).await?;
-    let mut table = table(&[
-        "ID",
-        "ADDRESS",
-        "SLOTS",
-        "FREE",
-        "STATE",
-        "VERSION",
-        "MAX JOB GRAPH VERSION",
-        "POOL",
-        "INSTANCE",
-        "PROFILE",
-    ]);
-    for member in &cluster.task_managers {
+    let cluster = connect(config, &command.jobmanager)?.describe().await?;
+    let objects = Vec::from_iter(cluster.task_managers.iter().map(|member| {
         let state = if member.draining { "draining" } else { "up" };
-        let version = reported(&member.version);
-        let supported = member.max_job_graph_version;
-        if command.format == OutputFormat::Json {
-            let line = json!({
-                "id": member.task_manager_id, "address": member.address, "slots": member.slots,
-                "free_slots": member.free_slots, "state": state, "version": version,
-                "max_job_graph_version": supported, "pool": reported(&member.pool),
-                "instance": reported(&member.instance), "profile": reported(&member.profile),
-            });
-            writeln!(stdout(), "{line}")?;
-        }
-        table.add_row([
-            member.task_manager_id.clone(),
-            member.address.clone(),
-            member.slots.to_string(),
-            member.free_slots.to_string(),
-            state.to_owned(),
-            cell(version),
-            supported.to_string(),
-            cell(reported(&member.pool)),
-            cell(reported(&member.instance)),
-            cell(reported(&member.profile)),
-        ]);
-    }
-    if command.format == OutputFormat::Text {
-        writeln!(stdout(), "{table}")?;
-    }
-    Ok(())
+        json!({
+            "id": member.task_manager_id, "address": member.address, "slots": member.slots,
+            "free_slots": member.free_slots, "state": state, "version": nonzero(&*member.version),
+            "max_job_graph_version": member.max_job_graph_version, "pool": nonzero(&*member.pool),
+            "instance": nonzero(&*member.instance), "profile": nonzero(&*member.profile),
+        })
+    }));
+    let keys =
+        "id address slots free_slots state version max_job_graph_version pool instance profile";
+    command.format.print_each(table_of(&objects, keys), objects)
 }
 
-/// `None` for a protobuf field that the sender did not set.
-fn reported<T: Default + PartialEq>(value: &T) -> Option<&T> {
-    (*value != T::default()).then_some(value)
-}
-
-fn cell(value: Option<&impl ToString>) -> String {
-    value.map_or_else(|| "-".to_owned(), ToString::to_string)
+/// With a column for each of the keys, which are separated by spaces.
+fn table_of(objects: &[Value], keys: &str) -> Table {
+    let title = |key: &str| {
+        key.trim_end_matches("_slots")
+            .replace('_', " ")
+            .to_uppercase()
+    };
+    let mut table = table(&[]);
+    table.set_header(keys.split(' ').map(title));
+    for object in objects {
+        table.add_row(keys.split(' ').map(|key| match &object[key] {
+            Value::Null => "-".to_owned(),
+            Value::String(text) => text.clone(),
+            number => number.to_string(),
+        }));
+    }
+    table
 }

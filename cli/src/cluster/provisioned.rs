@@ -41,10 +41,8 @@ async fn run_supervised(config: Config, process: &Provisioned) -> anyhow::Result
             tracing::warn!("shutting down because the job manager that started this task manager is gone");
         }
     }
-    if tokio::time::timeout(SHUTDOWN_TIMEOUT, handle.shutdown())
-        .await
-        .is_err()
-    {
+    let shutdown = tokio::time::timeout(SHUTDOWN_TIMEOUT, handle.shutdown());
+    if shutdown.await.is_err() {
         tracing::warn!("timed out waiting for subtasks to stop");
         // Dropping the slots would wait for their threads.
         std::process::exit(1);

@@ -2,6 +2,7 @@
 
 use weir_common::config::Config;
 use weir_connectors::CONNECTORS;
+use weir_gateway::Listener;
 use weir_jobmanager::{JobManager, JobManagerHandle};
 use weir_provisioner::process::Provisioned;
 use weir_taskmanager::{TaskManager, TaskManagerHandle};
@@ -10,37 +11,53 @@ use crate::cluster::backend::ConfiguredBackend;
 use crate::cluster::gateway;
 use crate::cluster::provisioned;
 use crate::cluster::shared_host;
+use crate::output::terminal::Stream;
 use crate::process::Interrupts;
 use crate::process::metrics_http::{self, Metrics, Readiness};
 
-pub async fn job_manager(mut config: Config) -> anyhow::Result<()> {
-    let mut interrupts = Interrupts::catch()?;
+/// `weir serve` has bound its `listener` already, and has a `banner` to print once the job manager is up.
+pub async fn job_manager(
+    mut config: Config,
+    mut listener: Option<Listener>,
+    banner: &str,
+    mut interrupts: Interrupts,
+) -> anyhow::Result<()> {
+    let metrics = Metrics::install()?;
     let backend = ConfiguredBackend::open(&mut config).await?;
     let ended = async {
         let readiness = Readiness::default();
-        let probes = Metrics::install()?.routes(readiness.clone(), backend.children.clone());
+        let probes = metrics.routes(readiness.clone(), backend.children.clone());
         if let Some(address) = config.metrics_address {
             metrics_http::serve_routes(address, probes.clone()).await?;
         }
-        let listener = gateway::listen(&config).await?;
+        if listener.is_none() {
+            listener = gateway::listen(&config).await?;
+        }
         let mut handle =
             JobManager::start_with(config, CONNECTORS, backend.backend.clone()).await?;
         readiness.follow(handle.readiness());
         tracing::info!(address = %handle.address(), "job manager is up");
-        if let Some(listener) = listener {
-            return gateway::run(handle, listener, probes, &mut interrupts).await;
-        }
+        // A closed standard output is no reason to stop the service.
+        Stream::Stdout.write(banner).ok();
+        let server = listener.map(|listener| {
+            tracing::info!(url = listener.url(), "serving the HTTP gateway");
+            listener.serve(handle.api(), probes, weir_dashboard::file)
+        });
         let ended = until_ended(&mut handle, &mut interrupts).await;
+        if let Some(server) = server {
+            server.shutdown().await;
+        }
         handle.shutdown().await;
         ended
     }
     .await;
+    // After the job manager, which would otherwise record the loss of every job.
     backend.shutdown().await;
     ended
 }
 
 /// Waits until a job manager has failed, or is interrupted and no job needs it.
-pub async fn until_ended(
+async fn until_ended(
     handle: &mut JobManagerHandle,
     interrupts: &mut Interrupts,
 ) -> anyhow::Result<()> {
@@ -96,7 +113,7 @@ pub async fn until_drained(handle: &TaskManagerHandle, interrupts: &mut Interrup
 pub async fn serve_metrics(config: &Config) -> anyhow::Result<Readiness> {
     let readiness = Readiness::default();
     if let Some(address) = config.metrics_address {
-        metrics_http::serve(address, readiness.clone(), None).await?;
+        metrics_http::serve(address, readiness.clone()).await?;
     }
     Ok(readiness)
 }

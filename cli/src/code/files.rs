@@ -39,12 +39,9 @@ impl Files {
 
     /// Adds a temporary file, which exists as long as this value or a clone of it.
     pub fn add_content(&mut self, name: &str, content: &[u8]) -> anyhow::Result<v1::Artifact> {
-        let directory = private_files::temporary()
-            .tempdir()
-            .context("cannot create a temporary directory")?;
+        let directory = temporary_directory("weir-")?;
         let path = directory.path().join(name);
-        std::fs::write(&path, content)
-            .with_context(|| format!("cannot write {}", path.display()))?;
+        write(&path, content)?;
         self.temporary.push(Arc::new(directory));
         self.add(path)
     }
@@ -71,6 +68,11 @@ impl Files {
         Ok(&self.entry(&artifact.sha256)?.1)
     }
 
+    pub fn paths(&self, artifacts: &[v1::Artifact]) -> anyhow::Result<Vec<PathBuf>> {
+        let path = |artifact| Ok(self.path(artifact)?.to_owned());
+        artifacts.iter().map(path).collect()
+    }
+
     fn entry(&self, sha256: &str) -> anyhow::Result<&(v1::Artifact, PathBuf)> {
         let entry = self.by_hash.get(sha256);
         entry.with_context(|| format!("there is no file for the artifact {sha256}"))
@@ -88,13 +90,23 @@ impl Files {
     }
 }
 
+/// Only this user can read it.
+pub fn temporary_directory(prefix: &str) -> anyhow::Result<TempDir> {
+    let created = private_files::temporary().prefix(prefix).tempdir();
+    created.context("cannot create a temporary directory")
+}
+
+/// Also creates the file's directory.
+pub fn write(path: &Path, content: impl AsRef<[u8]>) -> anyhow::Result<()> {
+    let created = path.parent().map_or(Ok(()), std::fs::create_dir_all);
+    let written = created.and_then(|()| std::fs::write(path, content));
+    written.with_context(|| format!("cannot write {}", path.display()))
+}
+
 /// The artifact of a file, without its content. Blocks.
 pub fn describe(path: &Path) -> anyhow::Result<v1::Artifact> {
     let hash = || {
-        ensure!(
-            std::fs::metadata(path)?.is_file(),
-            "it is not a regular file"
-        );
+        ensure!(path.metadata()?.is_file(), "it is not a regular file");
         let (mut file, mut hasher, mut size) = (File::open(path)?, Sha256::new(), 0);
         let mut buffer = vec![0; CHUNK_BYTES];
         loop {
@@ -108,12 +120,9 @@ pub fn describe(path: &Path) -> anyhow::Result<v1::Artifact> {
         }
     };
     let (sha256, size_bytes) = hash().with_context(|| format!("cannot read {}", path.display()))?;
+    let name = path.file_name().unwrap_or_default();
     Ok(v1::Artifact {
-        name: path
-            .file_name()
-            .unwrap_or_default()
-            .to_string_lossy()
-            .into_owned(),
+        name: name.to_string_lossy().into_owned(),
         sha256,
         size_bytes,
         ..Default::default()
@@ -127,10 +136,8 @@ pub async fn upload(client: &Client, files: &Files, artifact: &v1::Artifact) -> 
         let (parts, stream) = mpsc::channel(2);
         let (path, artifact) = (path.to_owned(), artifact.clone());
         let reader = tokio::task::spawn_blocking(move || send_parts(&path, artifact, &parts));
-        let answer = client
-            .programs()
-            .upload_artifact(ReceiverStream::new(stream))
-            .await;
+        let stream = ReceiverStream::new(stream);
+        let answer = client.programs().upload_artifact(stream).await;
         // The cluster would report a read error only as an incomplete upload.
         if answer.is_err()
             && reader.is_finished()
@@ -140,10 +147,8 @@ pub async fn upload(client: &Client, files: &Files, artifact: &v1::Artifact) -> 
         }
         answer.map(drop)
     });
-    uploaded
-        .await
-        .map_err(Problem::from)
-        .with_context(|| format!("cannot upload {}", path.display()))
+    let uploaded = uploaded.await.map_err(Problem::from);
+    uploaded.with_context(|| format!("cannot upload {}", path.display()))
 }
 
 fn send_parts(
@@ -151,19 +156,12 @@ fn send_parts(
     artifact: v1::Artifact,
     parts: &mpsc::Sender<v1::UploadArtifactRequest>,
 ) -> std::io::Result<()> {
-    let mut file = File::open(path)?;
+    let file = File::open(path)?;
     let mut part = Part::Artifact(artifact);
-    while parts
-        .blocking_send(v1::UploadArtifactRequest { part: Some(part) })
-        .is_ok()
-    {
+    let send = |part| parts.blocking_send(v1::UploadArtifactRequest { part: Some(part) });
+    while send(part).is_ok() {
         let mut chunk = Vec::with_capacity(CHUNK_BYTES);
-        if file
-            .by_ref()
-            .take(CHUNK_BYTES as u64)
-            .read_to_end(&mut chunk)?
-            == 0
-        {
+        if (&file).take(CHUNK_BYTES as u64).read_to_end(&mut chunk)? == 0 {
             break;
         }
         part = Part::Chunk(chunk);

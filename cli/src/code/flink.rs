@@ -1,12 +1,12 @@
 //! `weir flink`, and the installation of a runtime library on first use.
 
-use std::io::{self, Write};
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use clap::{Args, Subcommand};
 use include_dir::{Dir, DirEntry, include_dir};
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use weir_common::config::{Config, JavaConfig};
 use weir_flink::{
@@ -25,7 +25,11 @@ pub enum FlinkCommand {
     /// Download and verify runtime libraries ahead of their first use, or repair them.
     Install(InstallArgs),
     /// Show the supported Flink versions and connectors, and which of them are installed.
-    List(ListArgs),
+    List {
+        /// Output format. JSON has one object per version.
+        #[arg(long, value_enum, default_value_t = OutputFormat::Text)]
+        format: OutputFormat,
+    },
 }
 
 #[derive(Debug, Args)]
@@ -46,25 +50,16 @@ pub struct InstallArgs {
 
 impl InstallArgs {
     fn lines(&self) -> Result<Vec<Line>, ConnectorError> {
+        let is_wanted = |line: &Line| self.versions.contains(line);
         match (self.versions.first(), self.connectors.first()) {
             (None, None) => Ok(Line::ALL.to_vec()),
             (None, Some(_)) => Ok(vec![Connector::LINE]),
             (Some(&line), Some(&connector)) if !self.versions.contains(&Connector::LINE) => {
                 Err(ConnectorError::WrongLine { connector, line })
             }
-            (Some(_), _) => Ok(Line::ALL
-                .into_iter()
-                .filter(|line| self.versions.contains(line))
-                .collect()),
+            (Some(_), _) => Ok(Vec::from_iter(Line::ALL.into_iter().filter(is_wanted))),
         }
     }
-}
-
-#[derive(Debug, Args)]
-pub struct ListArgs {
-    /// Output format. JSON has one object per version.
-    #[arg(long, value_enum, default_value_t = OutputFormat::Text)]
-    format: OutputFormat,
 }
 
 /// Hands the embedded Java sources to the runtime library. Call it before anything needs a JVM.
@@ -97,7 +92,7 @@ pub async fn pyflink(config: &Config, line: Line) -> Result<PathBuf, PyFlinkErro
 pub async fn run(config: &Config, command: FlinkCommand) -> anyhow::Result<()> {
     match command {
         FlinkCommand::Install(args) => install(config, args).await,
-        FlinkCommand::List(args) => list(&config.java, args.format),
+        FlinkCommand::List { format } => list(&config.java, format),
     }
 }
 
@@ -105,35 +100,23 @@ async fn install(config: &Config, args: InstallArgs) -> anyhow::Result<()> {
     let lines = args.lines()?;
     let java = Java::locate(&config.java).await?;
     for line in lines {
-        let library =
-            Library::install(&config.java, line, &java, &TerminalProgress::default()).await?;
-        let mut text = format!(
-            "Flink {} is installed in {}",
-            line.release(),
-            library.dir().display()
-        );
-        for connector in connectors_of(line).filter(|connector| args.connectors.contains(connector))
-        {
-            connector
-                .install(&config.java, &TerminalProgress::default())
-                .await?;
-            text.push_str(&format!("\nThe connector {connector} is installed"));
+        let progress = TerminalProgress::default;
+        let library = Library::install(&config.java, line, &java, &progress()).await?;
+        let (release, directory) = (line.release(), library.dir().display());
+        let mut text = format!("Flink {release} is installed in {directory}");
+        for connector in connectors_of(line).filter(|known| args.connectors.contains(known)) {
+            connector.install(&config.java, &progress()).await?;
+            text += &format!("\nThe connector {connector} is installed");
         }
         let mut object = describe(&config.java, line)?;
-        object["class_path"] = library
-            .jars()
-            .iter()
-            .map(|jar| jar.to_string_lossy())
-            .collect();
+        let jars = library.jars();
+        object["class_path"] = jars.iter().map(|jar| jar.to_string_lossy()).collect();
         if args.python {
             let python = pyflink(config, line).await?;
-            text.push_str(&format!(
-                "\nPyFlink {line} is installed for {}",
-                python.display()
-            ));
+            text += &format!("\nPyFlink {line} is installed for {}", python.display());
             object["python"] = python.to_string_lossy().into();
         }
-        args.format.print(|| &text, || &object)?;
+        args.format.print(text, object)?;
     }
     Ok(())
 }
@@ -154,25 +137,13 @@ fn list(config: &JavaConfig, format: OutputFormat) -> anyhow::Result<()> {
         ]);
         for connector in connectors_of(line) {
             let status = connector.status(config)?;
-            connectors.add_row([
-                connector.name(),
-                line.as_str(),
-                state(&status),
-                &size(&status),
-            ]);
+            let (name, size) = (connector.name(), size(&status));
+            connectors.add_row([name, line.as_str(), state(&status), &size]);
         }
-        objects.push(describe(config, line)?.to_string());
+        objects.push(describe(config, line)?);
     }
-    let lines = match format {
-        OutputFormat::Text => [
-            listing::lines(table),
-            vec![String::new()],
-            listing::lines(connectors),
-        ]
-        .concat(),
-        OutputFormat::Json => objects,
-    };
-    Ok(writeln!(io::stdout(), "{}", lines.join("\n"))?)
+    let texts = [table, connectors].map(|table| listing::lines(table).join("\n"));
+    format.print_each(texts.join("\n\n"), objects)
 }
 
 fn connectors_of(line: Line) -> impl Iterator<Item = Connector> {
@@ -219,7 +190,7 @@ pub struct TerminalProgress {
 
 impl Progress for TerminalProgress {
     fn step(&self, description: &str, bytes: Option<u64>) {
-        let mut bar = self.bar.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut bar = self.bar.lock();
         // Dropping the previous bar erases it.
         *bar = None;
         notice(&format!("{description}..."));
@@ -234,7 +205,7 @@ impl Progress for TerminalProgress {
     }
 
     fn received(&self, bytes: u64) {
-        if let Some(bar) = &*self.bar.lock().unwrap_or_else(PoisonError::into_inner) {
+        if let Some(bar) = &*self.bar.lock() {
             bar.set_position(bytes);
         }
     }

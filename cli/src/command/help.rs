@@ -40,110 +40,57 @@ const APP_GROUPS: &[Group] = &[
     ),
 ];
 
-/// By the path of a command: its arguments, and what they do.
-const EXAMPLES: &[(&str, &[(&str, &str)])] = &[
-    (
-        "",
-        &[
-            ("serve", "Start the service"),
-            (
-                "app deploy orders.sql",
-                "Create or update the application 'orders'",
-            ),
-            ("app status orders", "See how it is doing"),
-            ("app rollback orders", "Undo the last update"),
-        ],
-    ),
-    (
-        "app",
-        &[
-            ("preview orders.sql", "See its output before you deploy it"),
-            ("deploy orders.sql", "Create or update it"),
-            ("logs orders --follow", "Watch it run"),
-            ("stop orders", "Stop it, and keep its state"),
-        ],
-    ),
-    (
-        "app deploy",
-        &[
-            ("orders.sql", "Deploy a script as 'orders'"),
-            (
-                "orders.yaml --dry-run",
-                "Check an update, and change nothing",
-            ),
-            ("orders.sql --backfill", "Rebuild the state from the input"),
-            ("orders.jar", "Deploy a Flink program"),
-        ],
-    ),
-    (
-        "app rollback",
-        &[
-            ("orders", "Return to the last good version"),
-            ("orders --to 3 --dry-run", "Check a return to version 3"),
-        ],
-    ),
-    (
-        "app start",
-        &[
-            ("orders", "Continue where it stopped"),
-            ("orders --from-snapshot monday", "Go back to a snapshot"),
-        ],
-    ),
-    (
-        "project",
-        &[
-            ("init", "Write an example into this directory"),
-            ("plan --env prod", "See what would change"),
-            ("apply --env prod", "Deploy all changes"),
-        ],
-    ),
-    (
-        "test",
-        &[
-            ("", "Run all tests below this directory"),
-            ("orders.test.yaml --case late", "Run some cases of one file"),
-        ],
-    ),
-    (
-        "sql",
-        &[
-            ("", "Open a prompt"),
-            ("report.sql --format csv", "Run a script, and print CSV"),
-            (
-                "--jobmanager localhost:6123",
-                "Use a service and its catalog",
-            ),
-        ],
-    ),
-    (
-        "infer",
-        &[
-            ("orders.json", "A local file"),
-            ("s3://bucket/orders", "The files below a prefix"),
-        ],
-    ),
-    (
-        "job",
-        &[
-            ("run report.sql --local", "Run a script in this process"),
-            ("run orders.sql --name orders", "Submit it to a cluster"),
-            ("stop orders", "Stop it with a savepoint"),
-        ],
-    ),
-    (
-        "cluster",
-        &[
-            ("jobmanager --config weir.yaml", "Start a job manager"),
-            ("taskmanager list", "List the task managers"),
-            ("recover --dry-run", "List what can be recovered"),
-        ],
-    ),
-];
+/// Under each command: its arguments, and what they do.
+const EXAMPLES: &str = "
+weir:
+  serve # Start the service
+  app deploy orders.sql # Create or update the application 'orders'
+  app status orders # See how it is doing
+  app rollback orders # Undo the last update
+weir app:
+  preview orders.sql # See its output before you deploy it
+  deploy orders.sql # Create or update it
+  logs orders --follow # Watch it run
+  stop orders # Stop it, and keep its state
+weir app deploy:
+  orders.sql # Deploy a script as 'orders'
+  orders.yaml --dry-run # Check an update, and change nothing
+  orders.sql --backfill # Rebuild the state from the input
+  orders.jar # Deploy a Flink program
+weir app rollback:
+  orders # Return to the last good version
+  orders --to 3 --dry-run # Check a return to version 3
+weir app start:
+  orders # Continue where it stopped
+  orders --from-snapshot monday # Go back to a snapshot
+weir project:
+  init # Write an example into this directory
+  plan --env prod # See what would change
+  apply --env prod # Deploy all changes
+weir test:
+  # Run all tests below this directory
+  orders.test.yaml --case late # Run some cases of one file
+weir sql:
+  # Open a prompt
+  report.sql --format csv # Run a script, and print CSV
+  --jobmanager localhost:6123 # Use a service and its catalog
+weir infer:
+  orders.json # A local file
+  s3://bucket/orders # The files below a prefix
+weir job:
+  run report.sql --local # Run a script in this process
+  run orders.sql --name orders # Submit it to a cluster
+  stop orders # Stop it with a savepoint
+weir cluster:
+  jobmanager --config weir.yaml # Start a job manager
+  taskmanager list # List the task managers
+  recover --dry-run # List what can be recovered
+";
 
 /// The command line as the help shows it.
 pub fn command() -> Command {
     let root = Cli::command().mut_subcommand("app", |app| grouped(app, APP_GROUPS));
-    with_examples(grouped(root, GROUPS), "")
+    with_examples(grouped(root, GROUPS), "weir")
 }
 
 fn heading(title: &str) -> String {
@@ -154,12 +101,9 @@ fn heading(title: &str) -> String {
 fn grouped(parent: Command, groups: &[Group]) -> Command {
     let mut template = "{about-with-newline}\n{usage-heading} {usage}\n\n".to_owned();
     for (title, names) in groups {
-        let members = names
-            .split(' ')
-            .filter_map(|name| parent.find_subcommand(name));
-        let members = (0..)
-            .zip(members)
-            .map(|(order, member)| member.clone().display_order(order));
+        let find = |name| parent.find_subcommand(name).cloned();
+        let members = names.split(' ').filter_map(find).zip(0..);
+        let members = members.map(|(member, order)| member.display_order(order));
         let list = Command::new("group")
             .disable_help_subcommand(true)
             .subcommands(members)
@@ -171,25 +115,26 @@ fn grouped(parent: Command, groups: &[Group]) -> Command {
     parent.help_template(template)
 }
 
-fn command_line(path: &str, arguments: &str) -> String {
-    let words = ["weir", path, arguments].into_iter();
-    Vec::from_iter(words.filter(|word| !word.is_empty())).join(" ")
+/// The whole command lines, and their purposes.
+fn examples(path: &str) -> Vec<(String, &'static str)> {
+    let after = EXAMPLES
+        .lines()
+        .skip_while(|line| line.strip_suffix(':') != Some(path));
+    let found = after.skip(1).map_while(|line| line.split_once(" # "));
+    Vec::from_iter(found.map(|(words, purpose)| (format!("{path} {}", words.trim()), purpose)))
 }
 
 fn with_examples(command: Command, path: &str) -> Command {
     let command = command.mut_subcommands(|child| {
         let path = format!("{path} {}", child.get_name());
-        with_examples(child, path.trim_start())
+        with_examples(child, &path)
     });
-    let Some((_, examples)) = EXAMPLES.iter().find(|(known, _)| *known == path) else {
+    let examples = examples(path);
+    let Some(width) = examples.iter().map(|(line, _)| line.len()).max() else {
         return command;
     };
-    let lines = examples
-        .iter()
-        .map(|(arguments, _)| command_line(path, arguments));
-    let width = lines.clone().map(|line| line.len()).max().unwrap_or(0);
     let mut text = heading("Examples");
-    for (line, (_, purpose)) in lines.zip(*examples) {
+    for (line, purpose) in examples {
         text += &format!("  {line:width$}  # {purpose}\n");
     }
     command.after_help(text)
@@ -276,12 +221,12 @@ mod tests {
 
     #[test]
     fn every_example_is_valid() {
-        for (path, examples) in EXAMPLES {
-            for (arguments, _) in *examples {
-                let line = command_line(path, arguments);
-                let parsed = command().try_get_matches_from(line.split(' '));
-                assert!(parsed.is_ok(), "{line}: {parsed:?}");
-            }
+        let paths = EXAMPLES.lines().filter_map(|line| line.strip_suffix(':'));
+        let all = Vec::from_iter(paths.flat_map(examples));
+        assert_eq!(all.len(), EXAMPLES.matches('#').count());
+        for (line, _) in all {
+            let parsed = Cli::command().try_get_matches_from(line.split_whitespace());
+            assert!(parsed.is_ok(), "{line}: {parsed:?}");
         }
     }
 }

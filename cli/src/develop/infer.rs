@@ -1,6 +1,6 @@
 //! `weir infer`. Doc comments on the arguments are the `--help` texts.
 
-use std::io::{IsTerminal, Write, stdout};
+use std::io::{IsTerminal, stdout};
 
 use anyhow::Context;
 use clap::{Args, ValueHint};
@@ -10,7 +10,7 @@ use weir_connectors_api::JobAccess;
 use weir_connectors_infer::{Request, Sampler, infer};
 use weir_proto::v1;
 
-use crate::output::terminal::printable;
+use crate::output::terminal::{print, printable};
 
 const SAMPLE_MIB: u16 = 4;
 
@@ -75,11 +75,10 @@ pub async fn run(config: &Config, args: InferArgs) -> anyhow::Result<()> {
     let source = CONNECTORS.redact_option("path", &args.source);
     let inferred = inferred.with_context(|| format!("cannot infer a table from {source}"))?;
     // Field names can hold escape sequences, but a saved statement needs the exact names.
-    if stdout().is_terminal() {
-        writeln!(stdout(), "{}", printable(&inferred.statement))?;
-    } else {
-        writeln!(stdout(), "{}", inferred.statement)?;
-    }
+    let shown = stdout()
+        .is_terminal()
+        .then(|| printable(&inferred.statement));
+    print(shown.unwrap_or(inferred.statement))?;
     match inferred.failure {
         Some(failure) => Err(failure).context("the inferred table needs a correction"),
         None => Ok(()),

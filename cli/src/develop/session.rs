@@ -120,10 +120,8 @@ async fn serve(
         () = &mut ended => return Ok(()),
         shell = opened => shell?,
     };
-    let (cluster, java) = (
-        shell.runner.client.clone(),
-        Arc::new(Java(shell.java.clone())),
-    );
+    let cluster = shell.runner.client.clone();
+    let java = Arc::new(Java(shell.java.clone()));
     let api = Arc::new(SqlApi::local(cluster.clone(), shell.session.clone(), java));
     tokio::spawn(axum::serve(listener, routes(api.clone(), cluster.client)).into_future());
     let finishes = tokio::select! {

@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 
 use anyhow::{Context, anyhow};
@@ -11,6 +11,7 @@ use weir_common::config::Config;
 
 use crate::args::{JobManagers, Shared};
 use crate::client::configured_addresses;
+use crate::code::python::Tool;
 
 /// Unlike `python -m`, this imports nothing from the working directory, and explains a missing package.
 const LAUNCHER: &str = r#"
@@ -50,7 +51,7 @@ pub struct StudioArgs {
 /// Replaces this process with Python, so it returns only an error.
 pub fn run(config: &Config, shared: &Shared, args: StudioArgs) -> anyhow::Result<()> {
     let binary = std::env::current_exe().context("cannot find the weir binary")?;
-    let python = interpreter(config, &binary);
+    let python = Tool::new(config).executable;
     let mut command = Command::new(&python);
     command.args(["-c", LAUNCHER]).env("WEIR_BIN", &binary);
     if let Some(file) = &shared.config {
@@ -65,13 +66,6 @@ pub fn run(config: &Config, shared: &Shared, args: StudioArgs) -> anyhow::Result
          choose with --conf python.executable=PATH",
         python.display()
     ))
-}
-
-/// The configured interpreter, else that of the environment into which the wheel installed this binary.
-fn interpreter(config: &Config, binary: &Path) -> PathBuf {
-    let beside = || Some(binary.with_file_name("python3")).filter(|it| it.is_file());
-    let chosen = config.python.executable.clone().or_else(beside);
-    chosen.unwrap_or_else(|| "python3".into())
 }
 
 fn launcher_flags(config: &Config, args: StudioArgs) -> Vec<OsString> {

@@ -34,25 +34,24 @@ pub enum JobAction {
     /// Change the parallelism of a running job.
     Rescale(RescaleCommand),
     /// Inspect or export the state in a savepoint or checkpoint.
-    State(StateCommand),
+    #[command(subcommand)]
+    State(StateAction),
     /// Check whether a script can restore the state in a savepoint.
     Plan(PlanCommand),
 }
 
 #[derive(Debug, Clone, Args)]
 pub struct SavepointCommand {
-    /// Job ID, unique ID prefix or job name.
-    pub job: String,
+    #[command(flatten)]
+    pub job: JobCommand,
     /// Parent directory of the savepoint. Default: 'execution.checkpointing.savepoint-dir'.
     pub directory: Option<String>,
-    #[command(flatten)]
-    pub cluster: ClusterCommand,
 }
 
 #[derive(Debug, Clone, Args)]
 pub struct RescaleCommand {
-    /// Job ID, unique ID prefix or job name.
-    pub job: String,
+    #[command(flatten)]
+    pub job: JobCommand,
     /// Rescale only this operator, as shown by `weir job status`. It keeps its parallelism when the
     /// whole job is rescaled later. Can be repeated.
     #[arg(long = "operator", value_name = "NAME_OR_UID")]
@@ -60,22 +59,18 @@ pub struct RescaleCommand {
     /// New parallelism.
     #[arg(long, value_name = "N", value_parser = parallelism())]
     pub parallelism: u32,
-    #[command(flatten)]
-    pub cluster: ClusterCommand,
 }
 
 #[derive(Debug, Clone, Args)]
 pub struct StopCommand {
-    /// Job ID, unique ID prefix or job name.
-    pub job: String,
+    #[command(flatten)]
+    pub job: JobCommand,
     /// Parent directory of the savepoint. Default: 'execution.checkpointing.savepoint-dir'.
     #[arg(long, value_name = "DIR", value_hint = FilePath)]
     pub savepoint: Option<String>,
     /// Fire all open windows and event-time timers first. Use it to end a job permanently.
     #[arg(long)]
     pub drain: bool,
-    #[command(flatten)]
-    pub cluster: ClusterCommand,
 }
 
 #[derive(Debug, Clone, Args)]
@@ -97,12 +92,6 @@ pub struct PlanCommand {
     /// Output format. JSON has one object per operator.
     #[arg(long, value_enum, default_value_t = OutputFormat::Text)]
     pub format: OutputFormat,
-}
-
-#[derive(Debug, Clone, Args)]
-pub struct StateCommand {
-    #[command(subcommand)]
-    pub action: StateAction,
 }
 
 #[derive(Debug, Clone, Subcommand)]

@@ -1,6 +1,5 @@
 //! `weir job plan --diff`: what becomes of the state in a savepoint if an edited script starts from it. Nothing is started or stopped.
 
-use std::io::{Write, stdout};
 use std::sync::Arc;
 
 use anyhow::Context;
@@ -8,13 +7,13 @@ use weir_common::config::Config;
 use weir_common::problem::{ErrorCode, Problem};
 use weir_common::settings::{IGNORE_UNCLAIMED_STATE, PROFILE};
 use weir_connectors::CONNECTORS;
-use weir_edits::{Fate, Verdict, fates, judge, needs_earlier_batch_plan};
+use weir_edits::{Fate, fates, judge, needs_earlier_batch_plan};
+use weir_planning::state::action_name;
 use weir_proto::v1;
 use weir_session::CatalogCopy;
 use weir_sql::hosting::script_setting;
 use weir_sql::{Environment, SessionDefaults, plan_script_in};
 
-use crate::args::OutputFormat;
 use crate::args::settings;
 use crate::client::connect;
 use crate::code::java::Resolver;
@@ -27,20 +26,17 @@ use crate::output::verdict;
 pub async fn run(config: Config, command: PlanCommand) -> anyhow::Result<()> {
     let script = weir_common::text::read(&command.file)
         .with_context(|| format!("cannot read the script {}", command.file.display()))?;
-    let defaults = SessionDefaults {
-        options: settings::merged(
-            config.job_defaults.clone(),
-            settings::parse(&command.settings)?,
-        ),
-        ..SessionDefaults::new(CONNECTORS)
-    };
-    let packer = Packer::new(&config, [command.file.as_path()]);
+    let mut defaults = SessionDefaults::new(CONNECTORS);
+    let flags = settings::parse(&command.settings)?;
+    defaults.options = settings::merged(config.job_defaults.clone(), flags);
+    let files = vec![command.file.clone()];
+    let packer = Packer::new(&config, &files);
     let python = packer.bundle(&script, defaults.options.clone(), None)?;
     let mut environment = Environment {
         python: python.unwrap_or_default(),
         ..Environment::default()
     };
-    let mut java = Resolver::new(&config, "").beside(&[&command.file]);
+    let mut java = Resolver::new(&config, "").beside(files);
     if !command.jobmanager.is_empty() {
         let client = connect(&config, &command.jobmanager)?;
         environment.catalog = CatalogCopy::default().read(&client).await?;
@@ -61,10 +57,8 @@ pub async fn run(config: Config, command: PlanCommand) -> anyhow::Result<()> {
     let mut graphs = plan(v1::BatchPlan::Final).await?;
     let manifest = weir_snapshot::locate::manifest_with_status(&command.diff, &config.s3).await?;
     for batch_plan in weir_sql::EARLIER_BATCH_PLANS {
-        if graphs
-            .iter()
-            .any(|graph| needs_earlier_batch_plan(graph, &manifest, CONNECTORS))
-        {
+        let needs_earlier = |graph| needs_earlier_batch_plan(graph, &manifest, CONNECTORS);
+        if graphs.iter().any(needs_earlier) {
             graphs = plan(batch_plan).await?;
         }
     }
@@ -75,24 +69,17 @@ pub async fn run(config: Config, command: PlanCommand) -> anyhow::Result<()> {
             command.allow_non_restored_state || IGNORE_UNCLAIMED_STATE.get(&graph.options);
         let edit = judge(graph, manifest.clone(), allowed, CONNECTORS);
         let verdict = edit.as_ref().ok().and_then(|edit| edit.verdict.as_ref());
-        match command.format {
-            OutputFormat::Text => {
-                print_text(graph, &fates)?;
-                let refused = edit.is_err().then(|| "Verdict: refused.".to_owned());
-                if let Some(sentence) = verdict.map(verdict::sentence).or(refused) {
-                    writeln!(stdout(), "{sentence}")?;
-                }
+        let refused = edit.is_err().then(|| "Verdict: refused.".to_owned());
+        let sentence = verdict.map(verdict::sentence).or(refused);
+        let text = text(graph, &fates) + &sentence.map_or_default(|line| format!("\n{line}"));
+        let objects = fates.iter().map(|fate| {
+            let mut fields = verdict::with_fields(json(graph, fate), verdict);
+            if edit.is_err() {
+                fields["verdict"] = "refused".into();
             }
-            OutputFormat::Json => {
-                for fate in &fates {
-                    let mut fields = verdict::with_fields(json(graph, fate), verdict);
-                    if edit.is_err() {
-                        fields["verdict"] = "refused".into();
-                    }
-                    writeln!(stdout(), "{fields}")?;
-                }
-            }
-        }
+            fields
+        });
+        command.format.print_each(text, objects)?;
         if let Err(refusal) = edit {
             refusals.push(format!(
                 "job '{}' cannot be restored from this savepoint: {refusal}",
@@ -109,24 +96,18 @@ pub async fn run(config: Config, command: PlanCommand) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn name(verdict: Verdict) -> &'static str {
-    match verdict {
-        Verdict::Keep => "keep",
-        Verdict::Migrate => "migrate",
-        Verdict::Drop => "drop",
-        Verdict::Rebuild => "rebuild",
-    }
-}
-
-fn print_text(graph: &v1::JobGraph, fates: &[Fate]) -> anyhow::Result<()> {
-    writeln!(stdout(), "{}", graph.name)?;
+fn text(graph: &v1::JobGraph, fates: &[Fate]) -> String {
     let mut table = table(&["state", "operator", "id", "why"]);
     for fate in fates {
         let id: String = fate.operator_uid.chars().take(8).collect();
-        table.add_row([name(fate.verdict), &fate.operator_name, &id, &fate.reason]);
+        table.add_row([
+            action_name(fate.verdict),
+            &fate.operator_name,
+            &id,
+            &fate.reason,
+        ]);
     }
-    writeln!(stdout(), "{table}")?;
-    Ok(())
+    format!("{}\n{table}", graph.name)
 }
 
 fn json(graph: &v1::JobGraph, fate: &Fate) -> serde_json::Value {
@@ -134,7 +115,7 @@ fn json(graph: &v1::JobGraph, fate: &Fate) -> serde_json::Value {
         "job": graph.name,
         "operator_id": fate.operator_uid,
         "operator": fate.operator_name,
-        "state": name(fate.verdict),
+        "state": action_name(fate.verdict),
         "why": fate.reason,
     })
 }

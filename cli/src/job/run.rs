@@ -1,19 +1,18 @@
 //! `weir job run`: submits a SQL script, or passes a Flink program on.
 
-use std::io::{Write, stdout};
 use std::sync::Arc;
 
 use anyhow::{Context, bail, ensure};
+use uuid::Uuid;
 use weir_common::config::Config;
 use weir_common::settings::ALLOW_REPEATED_OUTPUT;
 use weir_proto::v1;
 use weir_session::Cluster;
 use weir_session::running::JobWatch;
-use weir_sql::hosting::script_jars;
 
 use crate::app::{self, local_settings};
 use crate::args::settings::{self, Preamble};
-use crate::args::{OutputFormat, RunCommand, SqlCommand};
+use crate::args::{RunCommand, SqlCommand};
 use crate::client::connect;
 use crate::client::jobs::{absolute, has_ended, state_name};
 use crate::code::java::Resolver;
@@ -23,12 +22,12 @@ use crate::develop::sql;
 use crate::develop::sql::hosted::{Script, Venue};
 use crate::output::errors::asks_for_hosting;
 use crate::output::terminal::notice;
+use crate::output::verdict;
 
 pub async fn run(config: Config, mut command: RunCommand) -> anyhow::Result<()> {
     if command.allow_repeated_output {
-        command
-            .settings
-            .push(format!("{ALLOW_REPEATED_OUTPUT}=true"));
+        let setting = format!("{ALLOW_REPEATED_OUTPUT}=true");
+        command.settings.push(setting);
     }
     // --local does override a cluster that the environment names.
     ensure!(
@@ -62,19 +61,14 @@ pub async fn run(config: Config, mut command: RunCommand) -> anyhow::Result<()> 
         return sql::run_session(config, as_sql_command(command)?, None, true).await;
     }
     let client = connect(&config, &command.cluster.jobmanager)?;
-    let (files, flink_version) = (
-        [command.file.as_path()],
-        command.program.flink.clone().unwrap_or_default(),
-    );
-    let script = Script::of_command(&config, &script, &files, &command.settings)?;
-    let java = Arc::new(
-        Resolver::new(&config, &flink_version)
-            .beside(&files)
-            .on_cluster(&client),
-    );
+    let flink_version = command.program.flink.clone().unwrap_or_default();
+    let files = vec![command.file.clone()];
+    let java = Resolver::new(&config, &flink_version).beside(files.clone());
+    let java = Arc::new(java.on_cluster(&client));
+    let script = Script::of_command(&config, script, files, &command.settings)?;
     let mut hosted = match script.hosted(Venue::Cluster(&client), Some(&java)).await? {
         Some(hosted) => hosted,
-        None => match submit_script(&config, &command, &script, &java).await {
+        None => match submit_script(&config, &client, &command, &script, &java).await {
             Err(refusal) if asks_for_hosting(&refusal) => {
                 let found = script.hosted(Venue::ClusterWithHostedState, None).await?;
                 found.ok_or(refusal)?
@@ -102,28 +96,26 @@ fn as_sql_command(command: RunCommand) -> anyhow::Result<SqlCommand> {
 
 async fn submit_script(
     config: &Config,
+    client: &Cluster,
     command: &RunCommand,
-    script: &Script<'_>,
+    script: &Script,
     java: &Resolver,
 ) -> anyhow::Result<()> {
-    // The job manager reports a script that cannot be read.
-    let jars = script_jars(script.text, &script.defaults, None).unwrap_or_default();
+    let (jars, packer) = (script.jars(), Packer::new(config, &script.files));
     let preamble = Preamble::new(&settings::parse(&command.settings)?);
-    let script = preamble.prepend_to(script.text);
-    let packer = Packer::new(config, [command.file.as_path()]);
+    let script = preamble.prepend_to(&script.text);
     let python = packer.bundle(&script, Default::default(), None);
     let python = python.map_err(|error| preamble.relocate(error))?;
-    let client = connect(config, &command.cluster.jobmanager)?;
     let may_be_retry = command.request_id.is_some();
     let request = v1::SubmitJobRequest {
         claim_mode: command.claim_mode().into(),
         request_id: command
             .request_id
             .clone()
-            .unwrap_or_else(|| uuid::Uuid::new_v4().to_string()),
+            .unwrap_or_else(|| Uuid::new_v4().to_string()),
         program: Some(v1::submit_job_request::Program::SqlScript(script)),
         parallelism: command.parallelism.unwrap_or(0),
-        from_savepoint: absolute(command.from_savepoint.clone())?,
+        from_savepoint: absolute(command.from_savepoint.as_deref())?,
         allow_non_restored_state: command.allow_non_restored_state,
         job_name: command.name.clone().unwrap_or_default(),
         python,
@@ -134,24 +126,19 @@ async fn submit_script(
     for warning in &answer.warnings {
         notice(&format!("warning: {warning}"));
     }
-    crate::output::verdict::announce(answer.verdict.as_ref());
+    verdict::announce(answer.verdict.as_ref());
     for job in &answer.job_ids {
-        match command.cluster.format {
-            OutputFormat::Text => writeln!(stdout(), "{job}")?,
-            OutputFormat::Json => {
-                let mut fields = serde_json::json!({ "job_id": job });
-                if answer.verdict.is_some() {
-                    fields = crate::output::verdict::with_fields(fields, answer.verdict.as_ref());
-                }
-                writeln!(stdout(), "{fields}")?;
-            }
+        let mut fields = serde_json::json!({ "job_id": job });
+        if answer.verdict.is_some() {
+            fields = verdict::with_fields(fields, answer.verdict.as_ref());
         }
+        command.cluster.format.print(job, fields)?;
     }
     for job in &answer.job_ids {
         if command.wait {
-            wait_for_end(&client, job).await?;
+            wait_for_end(client, job).await?;
         } else if may_be_retry {
-            warn_if_ended(&client, job).await;
+            warn_if_ended(client, job).await;
         }
     }
     Ok(())
@@ -175,11 +162,8 @@ async fn wait_for_end(client: &Cluster, job: &str) -> anyhow::Result<()> {
     let Some(mut failure) = weir_session::jobs::failure(&summary) else {
         return Ok(());
     };
-    failure.message = format!(
-        "job {job} ({}) is {}",
-        summary.name,
-        state_name(summary.state())
-    );
+    let state = state_name(summary.state());
+    failure.message = format!("job {job} ({}) is {state}", summary.name);
     if !summary.error.is_empty() {
         failure.message += &format!(": {}", summary.error);
     }

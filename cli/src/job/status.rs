@@ -7,19 +7,15 @@ use weir_common::config::Config;
 use weir_proto::v1;
 
 use crate::args::JobCommand;
-use crate::client::connect;
 use crate::output::listing::with_command_apart;
 use crate::output::terminal::Stream;
 
 pub async fn run(config: &Config, command: JobCommand) -> anyhow::Result<()> {
-    let client = connect(config, &command.cluster.jobmanager)?;
-    let id = client.resolve(&command.job).await?;
+    let (client, id) = command.resolve(config).await?;
     let answer = client.get_job(&id).await?;
-    command.cluster.format.print(
-        || text(&answer, Stream::Stdout.size().map(|size| size.columns)),
-        || weir_status::job::status(&answer),
-    )?;
-    Ok(())
+    let text = text(&answer, Stream::Stdout.columns());
+    let object = weir_status::job::status(&answer);
+    command.cluster.format.print(text, object)
 }
 
 /// `columns` is the width of the terminal. Without one, sentences are not wrapped, so that they can

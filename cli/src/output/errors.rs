@@ -37,38 +37,23 @@ fn with_whole_commands(error: &anyhow::Error) -> String {
         return message(error);
     };
     let arguments = std::env::args_os().skip(1);
-    let arguments =
-        Vec::from_iter(arguments.map(|argument| argument.to_string_lossy().into_owned()));
+    let arguments = Vec::from_iter(arguments.map(|word| word.display().to_string()));
     suggestion::completed(message(error), &problem, &arguments)
 }
 
 /// The user pressed Ctrl-C. This ends a script, but is not reported as an error.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
 pub struct Interrupted(pub &'static str);
 
-impl std::fmt::Display for Interrupted {
-    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        formatter.write_str(self.0)
-    }
-}
-
-impl std::error::Error for Interrupted {}
-
 /// A problem in the command's own words, such as with the name of the file.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("{text}")]
 pub struct Reported {
     text: String,
     problem: Problem,
     job_id: Option<String>,
 }
-
-impl std::fmt::Display for Reported {
-    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        formatter.write_str(&self.text)
-    }
-}
-
-impl std::error::Error for Reported {}
 
 /// `text` must contain the problem's message.
 pub fn reported(text: String, problem: Problem) -> anyhow::Error {
@@ -82,10 +67,8 @@ pub fn reported(text: String, problem: Problem) -> anyhow::Error {
 /// A mistake in an application or project file.
 pub fn in_file(path: &Path, error: &SpecError) -> anyhow::Error {
     let line = error.line.map_or_default(|line| format!("line {line}: "));
-    reported(
-        format!("{}: {line}{error}", path.display()),
-        error.clone().into(),
-    )
+    let text = format!("{}: {line}{error}", path.display());
+    reported(text, error.clone().into())
 }
 
 /// A problem that came up while a job ran.
@@ -101,17 +84,15 @@ pub fn of_job(job_id: &str, problem: Problem) -> anyhow::Error {
 pub fn problem_of(error: &anyhow::Error) -> Option<Problem> {
     error.chain().find_map(|cause| {
         let reported = cause.downcast_ref::<Reported>();
-        let problem = reported.map(|reported| &reported.problem);
-        let problem = problem.or_else(|| cause.downcast_ref::<Problem>()).cloned();
-        problem
-            .or_else(|| cause.downcast_ref::<SqlError>().cloned().map(Problem::from))
-            .or_else(|| {
-                cause
-                    .downcast_ref::<SpecError>()
-                    .cloned()
-                    .map(Problem::from)
-            })
+        (reported.map(|reported| reported.problem.clone()))
+            .or_else(|| cause.downcast_ref::<Problem>().cloned())
+            .or_else(|| Some(cause.downcast_ref::<SqlError>()?.clone().into()))
+            .or_else(|| Some(cause.downcast_ref::<SpecError>()?.clone().into()))
     })
+}
+
+pub fn code_of(error: &anyhow::Error) -> Option<ErrorCode> {
+    problem_of(error).map(|problem| problem.code)
 }
 
 /// The text of an error with all its causes.

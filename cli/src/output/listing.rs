@@ -4,6 +4,9 @@ use comfy_table::{ColumnConstraint, ContentArrangement, Table, presets};
 use unicode_width::UnicodeWidthStr;
 use weir_common::failure::FailureLocation;
 
+/// For output that does not go to a terminal.
+const DEFAULT_COLUMNS: u16 = 80;
+
 pub fn table(header: &[&str]) -> Table {
     let mut table = Table::new();
     table.load_style(presets::NOTHING).set_header(header);
@@ -15,14 +18,14 @@ pub fn lines(mut table: Table) -> Vec<String> {
     for column in table.column_iter_mut() {
         column.set_padding((0, 2));
     }
-    table
-        .lines()
-        .map(|line| line.trim_end().to_owned())
-        .collect()
+    Vec::from_iter(table.lines().map(|line| line.trim_end().to_owned()))
 }
 
 /// Lets one column wrap so that the table fits.
-pub fn fit(table: &mut Table, wrapping: usize, columns: u16) {
+pub fn fit(table: &mut Table, wrapping: usize, columns: Option<usize>) {
+    let columns = columns.map_or(DEFAULT_COLUMNS, |count| {
+        count.try_into().unwrap_or(u16::MAX)
+    });
     // The padding of the last column is trimmed.
     table
         .set_content_arrangement(ContentArrangement::Dynamic)
@@ -33,10 +36,13 @@ pub fn fit(table: &mut Table, wrapping: usize, columns: u16) {
 }
 
 pub fn time(ms: i64) -> String {
-    match arrow::temporal_conversions::timestamp_ms_to_datetime(ms) {
-        Some(time) if ms > 0 => time.format("%Y-%m-%dT%H:%M:%SZ").to_string(),
-        _ => "-".to_owned(),
-    }
+    let time = Some(ms).filter(|ms| *ms > 0).and_then(utc);
+    time.unwrap_or_else(|| "-".to_owned())
+}
+
+pub fn utc(ms: i64) -> Option<String> {
+    let time = arrow::temporal_conversions::timestamp_ms_to_datetime(ms)?;
+    Some(time.format("%Y-%m-%dT%H:%M:%SZ").to_string())
 }
 
 /// Breaks a line at spaces and indents the continuations. A long word, such as a path, stays whole.

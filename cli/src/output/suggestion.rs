@@ -7,29 +7,50 @@ use weir_connectors_api::skipped_records::shell_word;
 const REPEATABLE: &str = "--class --config --dry-run --env --execute --flink --format --jobmanager --memory --name --no-wait \
     --parallelism --profile --properties --timeout --to";
 
-/// The service suggests `weir app COMMAND --flag`, because it does not know the file. This inserts the other `arguments` of the same command.
-pub fn completed(mut message: String, problem: &Problem, arguments: &[String]) -> String {
-    let Some(index) = arguments.iter().position(|argument| argument == "app") else {
-        return message;
+/// Adds the `arguments` of this command that a suggested one needs.
+pub fn completed(message: String, problem: &Problem, arguments: &[String]) -> String {
+    let message = with_arguments(message, problem, arguments);
+    let mut words = arguments.iter().flat_map(|word| word.splitn(2, '='));
+    match words.find(|word| *word == "--env").and(words.next()) {
+        Some(environment) => in_environment(message, problem, environment),
+        None => message,
+    }
+}
+
+/// Without `--env`, a command would go to another cluster or application.
+fn in_environment(mut message: String, problem: &Problem, environment: &str) -> String {
+    // The printed code has the shared definitions, and its name has the prefix.
+    let redeploy = "restore the files of that version, and run `weir app deploy FILE --allow-non-restored-state`";
+    for remedy in &problem.remedies {
+        if remedy.action == Action::RedeployDroppingState {
+            message = message.replace(&remedy.text, redeploy);
+        }
+    }
+    let complete = |rest: &str| match rest.split_once('`') {
+        Some((command, rest)) if !command.contains("--env") => {
+            format!("`weir app {command} --env {environment}`{rest}")
+        }
+        _ => format!("`weir app {rest}"),
     };
-    let Some(command) = arguments.get(index + 1) else {
+    let mut parts = message.split("`weir app ");
+    parts.next().unwrap_or_default().to_owned() + &String::from_iter(parts.map(complete))
+}
+
+/// The service suggests `weir app COMMAND --flag`, because it does not know the file. This inserts the other `arguments` of the same command.
+fn with_arguments(mut message: String, problem: &Problem, arguments: &[String]) -> String {
+    let mut words = Vec::from_iter(arguments.iter().map(|argument| shell_word(argument)));
+    let Some(command) = words.iter_mut().skip_while(|word| *word != "app").nth(1) else {
         return message;
     };
     // `diff` takes the arguments of `deploy`.
-    let command = if command == "diff" {
-        "deploy"
-    } else {
-        command.as_str()
-    };
-    let mut words = Vec::from_iter(arguments.iter().map(|argument| shell_word(argument)));
-    command.clone_into(&mut words[index + 1]);
+    if command == "diff" {
+        "deploy".clone_into(command);
+    }
     let short = format!("`weir app {command} --");
     let whole = format!("`weir {} --", words.join(" "));
     for remedy in &problem.remedies {
-        if arguments
-            .iter()
-            .all(|argument| is_repeatable(argument, remedy.action))
-        {
+        let can_repeat = |argument: &String| is_repeatable(argument, remedy.action);
+        if arguments.iter().all(can_repeat) {
             message = message.replace(&remedy.text, &remedy.text.replace(&short, &whole));
         }
     }
@@ -82,6 +103,29 @@ mod tests {
             assert_eq!(
                 suggestion(arguments),
                 "no; run `weir app deploy --backfill`"
+            );
+        }
+    }
+
+    #[test]
+    fn every_command_gets_the_environment_once() {
+        assert_eq!(
+            suggestion(&["app", "deploy", "a.yaml", "--env", "prod"]),
+            "no; run `weir app deploy a.yaml --env prod --backfill`"
+        );
+        let problem = Problem::new(ErrorCode::IncompatibleState, "no")
+            .with_remedy(
+                Action::RollBackWithBackfill.worded("run `weir app rollback a --to 2 --backfill`"),
+            )
+            .with_remedy(
+                Action::RedeployDroppingState.worded("save what `weir app show a` prints"),
+            );
+        for line in ["app rollback a --env prod", "app --env=prod rollback a"] {
+            let arguments = Vec::from_iter(line.split(' ').map(str::to_owned));
+            assert_eq!(
+                completed(problem.to_string(), &problem, &arguments),
+                "no; run `weir app rollback a --to 2 --backfill --env prod`; restore the files of that version, \
+                 and run `weir app deploy FILE --allow-non-restored-state --env prod`"
             );
         }
     }

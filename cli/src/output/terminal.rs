@@ -44,6 +44,10 @@ impl Stream {
         })
     }
 
+    pub fn columns(self) -> Option<usize> {
+        self.size().map(|size| size.columns)
+    }
+
     /// Whether the stream is a terminal that can move its cursor.
     pub fn can_redraw(self) -> bool {
         self.fd().is_terminal() && std::env::var_os("TERM").is_none_or(|term| term != "dumb")
@@ -56,7 +60,7 @@ impl Stream {
         }
     }
 
-    fn write(self, text: &str) -> io::Result<()> {
+    pub fn write(self, text: &str) -> io::Result<()> {
         match self {
             Self::Stdout => {
                 let mut out = io::stdout().lock();
@@ -70,13 +74,15 @@ impl Stream {
 
 /// Prints a line on standard error. A live area moves below it with its next frame.
 pub fn notice(text: &str) {
-    let erase = if Stream::Stderr.can_redraw() {
-        ERASE
-    } else {
-        ""
-    };
+    let erase = Stream::Stderr.can_redraw().then_some(ERASE);
+    let erase = erase.unwrap_or_default();
     // There is nowhere to report that standard error is closed.
     Stream::Stderr.write(&format!("{erase}{text}\n")).ok();
+}
+
+/// Prints a line on standard output.
+pub fn print(line: impl std::fmt::Display) -> anyhow::Result<()> {
+    Ok(writeln!(io::stdout(), "{line}")?)
 }
 
 /// Asks a question whose default is no, which is also the answer without a terminal.

@@ -15,9 +15,7 @@ pub fn sentence(verdict: &EditVerdict) -> String {
 
 /// Prints it on standard error.
 pub fn announce(verdict: Option<&EditVerdict>) {
-    verdict
-        .iter()
-        .for_each(|verdict| notice(&sentence(verdict)));
+    verdict.inspect(|verdict| notice(&sentence(verdict)));
 }
 
 /// Adds the keys `verdict` and `verdict_summary` to an object. Both are null without a verdict.

@@ -2,6 +2,8 @@
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
+use crate::output::errors::Interrupted;
+
 /// SIGTERM and Ctrl-C. One that comes while nobody waits is kept.
 pub struct Interrupts {
     terminate: Signal,
@@ -23,6 +25,19 @@ impl Interrupts {
             biased;
             _ = self.interrupt.recv() => {}
             () = std::future::ready(()) => {}
+        }
+    }
+
+    /// Gives up the work after a signal, with an error that has `message`.
+    pub async fn guard<T>(
+        &mut self,
+        message: &'static str,
+        work: impl Future<Output = T>,
+    ) -> Result<T, Interrupted> {
+        tokio::select! {
+            biased;
+            done = work => Ok(done),
+            () = self.next() => Err(Interrupted(message)),
         }
     }
 

@@ -110,13 +110,9 @@ impl Metrics {
 }
 
 /// Installs the recorder and serves it on `address` until the process ends.
-pub async fn serve(
-    address: SocketAddr,
-    readiness: Readiness,
-    children: Option<ProcessBackend>,
-) -> anyhow::Result<()> {
+pub async fn serve(address: SocketAddr, readiness: Readiness) -> anyhow::Result<()> {
     let listener = listen(address).await?;
-    spawn_server(listener, Metrics::install()?.routes(readiness, children));
+    spawn_server(listener, Metrics::install()?.routes(readiness, None));
     Ok(())
 }
 

@@ -36,9 +36,8 @@ impl SharedDefinitions {
             let content = text::read(path);
             let content = content.with_context(|| format!("cannot read {}", path.display()))?;
             let parsed = definitions::parse(&content);
-            shared
-                .all
-                .extend(parsed.with_context(|| path.display().to_string())?);
+            let parsed = parsed.with_context(|| path.display().to_string())?;
+            shared.all.extend(parsed);
             shared.origins.resize(shared.all.len(), index);
         }
         Ok(Self { files, ..shared })
@@ -52,11 +51,8 @@ impl SharedDefinitions {
     pub fn places_of(&self, name: &str) -> Vec<String> {
         let place = |(index, shared): (usize, &Definition)| {
             shared.creates.as_ref().filter(|(_, own)| own == name)?;
-            Some(format!(
-                "{}:{}",
-                self.file_of(index).display(),
-                shared.start.0
-            ))
+            let file = self.file_of(index).display();
+            Some(format!("{file}:{}", shared.start.0))
         };
         self.all.iter().enumerate().filter_map(place).collect()
     }
@@ -68,12 +64,8 @@ impl SharedDefinitions {
     pub fn prelude(&self, script: &str, fields: &ApplicationFile) -> Prelude<'_> {
         let mut prelude = Prelude::default();
         for index in self.needed(script, fields) {
-            let Definition {
-                creates,
-                text,
-                start,
-            } = &self.all[index];
-            let label = creates.as_ref().map_or_else(
+            let (definition, text) = (&self.all[index], &self.all[index].text);
+            let label = definition.creates.as_ref().map_or_else(
                 || "other statements".to_owned(),
                 |(kind, name)| format!("{kind} {}", name.escape_debug()),
             );
@@ -81,9 +73,8 @@ impl SharedDefinitions {
             let last_line = text.lines().last().unwrap_or_default();
             let has_comment = last_line.contains("--") || last_line.contains("//");
             let end = if has_comment { "\n;" } else { ";" };
-            prelude
-                .places
-                .push((prelude.lines + 2, self.file_of(index), *start));
+            let place = (prelude.lines + 2, self.file_of(index), definition.start);
+            prelude.places.push(place);
             prelude.push(&format!("{HEADING}{label}\n{text}{end}\n"));
         }
         if prelude.lines > 0 {

@@ -26,7 +26,7 @@ use restarts::Restarts;
 use watermarks::Watermarks;
 use wording::{Deployment, duration};
 
-use crate::reconcile::{choice_of_state, ends_with_drain, uncertain_checkpoint};
+use crate::reconcile::{choice_of_state, ends_with_drain, is_latest, uncertain_checkpoint};
 
 /// Starting a task manager, or a single restart, normally takes less than this.
 const CAPACITY_AFTER_MS: i64 = 3_000;
@@ -111,33 +111,23 @@ impl HealthTracker {
         } else {
             0
         };
+        let outage = unreachable_source(seen);
+        let drops = row_problem(seen, Severity::Serious);
+        let pressure = load::backpressure(seen);
         let by_severity = [
             (self.capacity).update(self.shortage.clone(), now_ms, CAPACITY_AFTER_MS, 0),
             self.restarts.observe(seen, self.shortage.is_some()),
             self.checkpoints.observe(seen),
             (self.not_running).update(not_running(seen), now_ms, pause_ms, 0),
-            self.unreachable.update(
-                unreachable_source(seen),
-                now_ms,
-                UNREACHABLE_AFTER_MS,
-                RECOVERED_AFTER_MS,
-            ),
+            self.unreachable
+                .update(outage, now_ms, UNREACHABLE_AFTER_MS, RECOVERED_AFTER_MS),
             // A future event time also stalls the watermark, but an idle timeout would not help.
             row_problem(seen, Severity::Blocking),
             self.stalled.update(stall, now_ms, 0, RECOVERED_AFTER_MS),
             (self.lagging).update(lag, now_ms, LAGGING_AFTER_MS, RECOVERED_AFTER_MS),
-            self.dropping.update(
-                row_problem(seen, Severity::Serious),
-                now_ms,
-                0,
-                DROPS_ENDED_AFTER_MS,
-            ),
-            self.backpressured.update(
-                load::backpressure(seen),
-                now_ms,
-                BACKPRESSURED_AFTER_MS,
-                RECOVERED_AFTER_MS,
-            ),
+            self.dropping.update(drops, now_ms, 0, DROPS_ENDED_AFTER_MS),
+            self.backpressured
+                .update(pressure, now_ms, BACKPRESSURED_AFTER_MS, RECOVERED_AFTER_MS),
             connector_warning(seen),
         ];
         let worst = by_severity.into_iter().flatten().next();
@@ -151,11 +141,7 @@ pub fn without_job(
     state: &v1::ApplicationState,
     last: Option<&v1::JobRecord>,
 ) -> ApplicationHealth {
-    let pending = state.pending_restore.as_ref().map(v1::Restore::kind);
-    let resumes = matches!(
-        pending,
-        None | Some(RestoreKind::Unspecified | RestoreKind::Latest)
-    );
+    let resumes = state.pending_restore.as_ref().is_none_or(is_latest);
     let latest = state.resume.as_ref().filter(|_| resumes);
     let is_drained =
         (last.zip(latest)).is_some_and(|(job, point)| ends_with_drain(job, &point.path));
@@ -172,38 +158,23 @@ pub fn without_job(
         let cause = "the recovery could not tell whether the last checkpoint has completed";
         return health(Condition::NotRunning, cause, choice);
     }
+    let idle = |cause: &str, next_step: &str| health(Condition::NotRunning, cause, next_step);
+    let failed = |next_step: &str| health(Condition::Failed, &state.error, next_step);
     match state.ending() {
-        _ if !state.queue.is_empty() => {
-            health(Condition::NotRunning, "an operation is in progress", "")
-        }
-        Ending::Failed if !state.taken_by.is_empty() => health(
-            Condition::Failed,
-            &state.error,
+        _ if !state.queue.is_empty() => idle("an operation is in progress", ""),
+        Ending::Failed if !state.taken_by.is_empty() => failed(
             "take it over with `weir cluster recover`, or delete it here, which leaves its files",
         ),
-        Ending::Failed => health(
-            Condition::Failed,
-            &state.error,
-            format!(
-                "fix the cause, then deploy a new version or run {start}; `weir app logs \
-                 {application}` shows the details"
-            ),
-        ),
-        Ending::Finished => health(
-            Condition::NotRunning,
-            "the job has processed all its input",
-            "",
-        ),
-        Ending::Stopped if is_drained => health(
-            Condition::NotRunning,
+        Ending::Failed => failed(&format!(
+            "fix the cause, then deploy a new version or run {start}; `weir app logs \
+             {application}` shows the details"
+        )),
+        Ending::Finished => idle("the job has processed all its input", ""),
+        Ending::Stopped if is_drained => idle(
             "the application was stopped with a drain, which has emitted its open windows",
-            format!("to continue although further rows emit them again, run {start}"),
+            &format!("to continue although further rows emit them again, run {start}"),
         ),
-        Ending::Stopped | Ending::Unspecified => health(
-            Condition::NotRunning,
-            stopped(state),
-            format!("run {start}"),
-        ),
+        Ending::Stopped | Ending::Unspecified => idle(&stopped(state), &format!("run {start}")),
     }
 }
 
@@ -251,12 +222,8 @@ fn not_running(seen: &Observation<'_>) -> Option<ApplicationHealth> {
 
 fn unreachable_source(seen: &Observation<'_>) -> Option<ApplicationHealth> {
     seen.job.activity.iter().find_map(|activity| {
-        let outage = activity
-            .contact
-            .as_ref()?
-            .outage
-            .as_ref()
-            .filter(|text| !text.is_empty())?;
+        let outage = activity.contact.as_ref()?.outage.as_ref();
+        let outage = outage.filter(|text| !text.is_empty())?;
         let id = activity.subtask?.vertex;
         let vertex = seen.job.vertices.iter().find(|vertex| vertex.id == id)?;
         let name = vertex
@@ -282,27 +249,17 @@ fn healthy(seen: &Observation<'_>) -> ApplicationHealth {
 }
 
 fn connector_warning(seen: &Observation<'_>) -> Option<ApplicationHealth> {
-    let warning = seen
-        .job
-        .activity
-        .iter()
-        .flat_map(|activity| &activity.warnings)
-        .next()?;
-    Some(health(
-        Condition::NeedsMaintenance,
-        &warning.cause,
-        &warning.next_step,
-    ))
+    let mut activity = seen.job.activity.iter();
+    let found = activity.find_map(|activity| activity.warnings.first())?;
+    let (cause, next_step) = (&found.cause, &found.next_step);
+    Some(health(Condition::NeedsMaintenance, cause, next_step))
 }
 
 fn row_problem(seen: &Observation<'_>, severity: Severity) -> Option<ApplicationHealth> {
     let mut problems = seen.job.row_problems.iter();
     let problem = problems.find(|problem| problem.severity() == severity)?;
-    Some(health(
-        Condition::DroppingData,
-        &problem.cause,
-        &problem.next_step,
-    ))
+    let (cause, next_step) = (&problem.cause, &problem.next_step);
+    Some(health(Condition::DroppingData, cause, next_step))
 }
 
 /// Shortens a Java stack trace to its exceptions, on one line. Other text stays as it is.

@@ -48,7 +48,7 @@ pub use backfill::was_interrupted;
 use draft::Draft;
 pub use metadata::{MetadataChange, check_tags, check_version_annotations};
 pub use ownership::{check_owned, recovered, relocate};
-pub use record::{RecordExt, VersionExt};
+pub use record::{RecordExt, VersionExt, is_latest};
 pub use request::{Command, Deploy, Refusal, Request};
 pub use rollback::{rollback_default, undo_choice_of_state};
 pub use stop::ends_with_drain;

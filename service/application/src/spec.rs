@@ -16,7 +16,7 @@ mod yaml;
 
 pub use defaults::{
     AutoscalingPolicy, DEFAULT_AUTOSCALING_MAX, DEFAULT_CHECKPOINT_INTERVAL, DEFAULT_MAX_LAG,
-    DEFAULT_SNAPSHOTS_KEPT, Schedule, SpecExt,
+    DEFAULT_SNAPSHOTS_KEPT, Schedule, SpecExt, nonzero,
 };
 pub use error::SpecError;
 pub use file::{ApplicationFile, Autoscaling, Checkpoints, Isolation, Snapshots};

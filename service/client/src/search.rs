@@ -17,6 +17,9 @@ use crate::leader::{LeaderChange, Leaders, leader_of};
 use crate::methods::{FRAME_HEADER_BYTES, Method};
 use crate::retry::{available, timed_out};
 
+/// The HTTP port drops a connection just as a server with TLS does.
+const PORT_HINT: &str = "; otherwise check that the port is the job manager's, not the dashboard's";
+
 #[derive(Clone)]
 pub struct LeaderSearch {
     credentials: Credentials,
@@ -104,8 +107,10 @@ impl LeaderSearch {
         let change = LeaderChange::of_transport(error);
         let mut known = self.known.lock();
         known.has_connected |= change == LeaderChange::Interrupted;
-        if let Some(hint) = tls_hint(&reason, self.credentials.tls.is_some()) {
-            problem = problem.wrapped(|text| format!("{text}; {hint}"));
+        let has_tls = self.credentials.tls.is_some();
+        if let Some(hint) = tls_hint(&reason, has_tls) {
+            let port = if has_tls { "" } else { PORT_HINT };
+            problem = problem.wrapped(|text| format!("{text}; {hint}{port}"));
         } else if is_refused(error) && !known.has_connected {
             let text = "start the service with `weir serve`, or pass --jobmanager";
             problem = problem.with_remedy(Action::StartService.worded(text));

@@ -46,10 +46,7 @@ pub(crate) fn check_request(request: &v1::DeployApplicationRequest, now_ms: i64)
     let Some(options) = &request.backfill else {
         return Ok(());
     };
-    let chooses_state = request
-        .restore
-        .as_ref()
-        .is_some_and(|restore| !is_latest(restore));
+    let chooses_state = !request.restore.as_ref().is_none_or(is_latest);
     if request.defer_checks {
         return Err(invalid("cannot be combined with defer_checks"));
     }
@@ -117,12 +114,7 @@ pub(crate) async fn check_input(
     let round = Round {
         operation: 0,
         version: 0,
-        parallelism: new
-            .vertices
-            .iter()
-            .map(|it| it.parallelism)
-            .max()
-            .unwrap_or(1),
+        parallelism: new.widest_parallelism().unwrap_or(1),
         options: approved.options,
         number: 1,
         is_last: false,
@@ -146,15 +138,12 @@ pub(crate) async fn check_input(
     };
     if reason.contains(ACCEPT_INEXACT) {
         let problem = Problem::new(ErrorCode::InexactBackfill, reason);
-        return Err(unchanged(
-            problem.marking(Action::AcceptInexact.worded(ACCEPT_INEXACT)),
-        ));
+        let remedy = Action::AcceptInexact.worded(ACCEPT_INEXACT);
+        return Err(unchanged(problem.marking(remedy)));
     }
     if reason.contains(history::REFUSAL) {
-        return Err(unchanged(Problem::new(
-            ErrorCode::FailedPrecondition,
-            reason,
-        )));
+        let problem = Problem::new(ErrorCode::FailedPrecondition, reason);
+        return Err(unchanged(problem));
     }
     let warning = format!(
         "the input of the backfill was not checked, so the replay may still refuse it: {reason}"
@@ -173,11 +162,8 @@ pub async fn graph(
 ) -> Result<v1::JobGraph> {
     let (history, connectors) = (ledger::history(context).await?, context.connectors);
     // Its key groups and sinks do not limit the replay, whose graph is validated as a whole.
-    if round.parallelism
-        != previous_version(record)
-            .map_err(Error::Rejected)?
-            .parallelism
-    {
+    let version = previous_version(record).map_err(Error::Rejected)?;
+    if round.parallelism != version.parallelism {
         Rescale::whole(round.parallelism).apply(&mut previous);
     }
     // The previous version must produce what the sinks have, whatever has been skipped since.
@@ -194,7 +180,7 @@ pub async fn graph(
         ..backfill.ledger(round.version, manifest).map_err(refused)?
     };
     let graph = (backfill.graph(round.number, round.is_last, manifest, ledger)).map_err(refused)?;
-    let failure = |message| Error::Rejected(Problem::new(ErrorCode::OperationFailed, message));
+    let failure = |message| Error::rejected(ErrorCode::OperationFailed, message);
     let job = Job::try_from(graph)
         .map_err(|reason| failure(format!("cannot replay both versions in one job: {reason}")))?;
     if job.graph().encoded_len() > GRAPH_BYTES_MAX {
@@ -232,13 +218,8 @@ pub fn previous_version(
     } else {
         state.resume.as_ref().map(|point| point.version)
     };
-    let is_replaced = state
-        .pending_restore
-        .as_ref()
-        .is_some_and(|restore| !is_latest(restore));
-    let version = number
-        .filter(|_| !is_replaced)
-        .and_then(|number| record.version(number));
+    let number = number.filter(|_| state.pending_restore.as_ref().is_none_or(is_latest));
+    let version = number.and_then(|number| record.version(number));
     version.ok_or_else(lacks_plan)
 }
 
@@ -257,10 +238,8 @@ fn plan<'a>(
 ) -> std::result::Result<Backfill<'a>, Problem> {
     let state = record.state();
     // A cut-over has waited for the job to recover.
-    let is_cut_over = state
-        .queue
-        .first()
-        .is_some_and(|progress| progress.backfill.is_some() && progress.restarts_job);
+    let first = state.queue.first();
+    let is_cut_over = first.is_some_and(|first| first.backfill.is_some() && first.restarts_job);
     let is_interrupted = if is_cut_over || state.ending() == v1::application_state::Ending::Finished
     {
         let job = context.cluster.job(&state.job_id);

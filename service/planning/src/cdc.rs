@@ -7,6 +7,7 @@ use weir_common::problem::ErrorCode;
 use weir_proto::v1;
 use weir_proto::v1::java_answer::Result as Answer;
 
+use crate::connections::unchecked;
 use crate::context::{Candidate, Context};
 use crate::error::{Error, Result};
 use crate::files::StoredFiles;
@@ -22,10 +23,8 @@ pub(crate) fn is_cdc(table: &v1::JarTable) -> bool {
 }
 
 fn scans(graph: &v1::JobGraph) -> impl Iterator<Item = &v1::JarTable> {
-    graph
-        .jars()
-        .filter_map(|jar| jar.table.as_ref())
-        .filter(|table| is_cdc(table))
+    let tables = graph.jars().filter_map(|jar| jar.table.as_ref());
+    tables.filter(|table| is_cdc(table))
 }
 
 fn sources(graph: &v1::JobGraph) -> Vec<v1::CdcSource> {
@@ -43,12 +42,17 @@ fn sources(graph: &v1::JobGraph) -> Vec<v1::CdcSource> {
     native.chain(hosted).collect()
 }
 
+fn with_slots(graph: &v1::JobGraph) -> Vec<v1::CdcSource> {
+    let mut sources = sources(graph);
+    sources.retain(|source| !source.replication_slot.is_empty());
+    sources
+}
+
 /// Whether both jobs may read this slot on one server. The servers of a hosted job are unknown.
 fn may_share(slot: &str, own: &v1::JobGraph, other: &v1::JobGraph) -> bool {
     let [own, other] = [own, other].map(|graph| {
-        let index = sources(graph)
-            .iter()
-            .position(|source| source.replication_slot == slot)?;
+        let mut sources = sources(graph).into_iter();
+        let index = sources.position(|source| source.replication_slot == slot)?;
         // Native sources come first.
         Some(scans(graph).nth(index).map(|table| {
             let option = |key: &str| table.options.get(key).map(String::as_str);
@@ -64,8 +68,7 @@ pub(crate) async fn shared_slots(
     context: Context<'_>,
     graph: &v1::JobGraph,
 ) -> Result<Vec<String>> {
-    let mut unshared = sources(graph);
-    unshared.retain(|source| !source.replication_slot.is_empty());
+    let mut unshared = with_slots(graph);
     let mut sentences = Vec::new();
     for other in context.cluster.applications() {
         if unshared.is_empty() || context.record.is_some_and(|own| own.name == other.name) {
@@ -136,16 +139,11 @@ pub(crate) async fn check(
     if sources.is_empty() {
         return Vec::new();
     }
-    ask(candidate, question(graph, false), files.clone())
-        .await
-        .unwrap_or_else(|error| {
-            let unchecked = |source: v1::CdcSource| v1::TableConnection {
-                table: source.table,
-                error: format!("not checked: {error}"),
-                ..Default::default()
-            };
-            sources.into_iter().map(unchecked).collect()
-        })
+    let answer = ask(candidate, question(graph, false), files.clone()).await;
+    answer.unwrap_or_else(|error| {
+        let unchecked = |source: v1::CdcSource| unchecked(source.table, &error);
+        sources.into_iter().map(unchecked).collect()
+    })
 }
 
 /// Those of the current version. `job` tells how much log they retain.
@@ -158,33 +156,25 @@ pub async fn slots(
     };
     let active = context.cluster.job(&record.state().job_id);
     let sources = match active.as_ref().and_then(|job| job.graph.as_ref()) {
-        Some(graph) => sources(graph),
+        Some(graph) => with_slots(graph),
         None => {
             let loading = Previous::load(context, record.current_version());
             match tokio::time::timeout(PLAN_TIMEOUT, loading).await {
-                Ok(Ok(Some(current))) => sources(&current.plan),
+                Ok(Ok(Some(current))) => with_slots(&current.plan),
                 _ => Vec::new(),
             }
         }
     };
     let slot = |source: v1::CdcSource| {
-        let mut activity = job.iter().flat_map(|job| &job.activity);
+        let activity = job.iter().flat_map(|job| &job.activity);
+        let mut sizes = activity.map(|subtask| &subtask.retained_log_bytes);
         v1::ReplicationSlot {
-            retained_bytes: activity.find_map(|subtask| {
-                subtask
-                    .retained_log_bytes
-                    .get(&source.replication_slot)
-                    .copied()
-            }),
+            retained_bytes: sizes.find_map(|sizes| sizes.get(&source.replication_slot).copied()),
             name: source.replication_slot,
             table: source.table,
         }
     };
-    sources
-        .into_iter()
-        .filter(|source| !source.replication_slot.is_empty())
-        .map(slot)
-        .collect()
+    sources.into_iter().map(slot).collect()
 }
 
 /// Of the current version.
@@ -200,24 +190,16 @@ pub async fn drop_slots(candidate: Candidate<'_>) -> Result<()> {
         );
         return Err(Error::failed(ErrorCode::WrongStatus, message));
     }
-    let Some(current) = Previous::load(context, record.current_version()).await? else {
+    let current = Previous::load(context, record.current_version()).await?;
+    let Some(current) = current.filter(|current| !with_slots(&current.plan).is_empty()) else {
         return Ok(());
     };
-    if sources(&current.plan)
-        .iter()
-        .all(|source| source.replication_slot.is_empty())
-    {
-        return Ok(());
-    }
     if let Some(shared) = shared_slots(context, &current.plan).await?.first() {
         let message = format!("{shared}; keep the slots, with `weir app delete {name}`");
         return Err(Error::failed(ErrorCode::FailedPrecondition, message));
     }
     let question = question(&current.plan, true);
-    let jars = question
-        .environment
-        .iter()
-        .flat_map(|environment| &environment.jars);
+    let jars = question.environment.iter().flat_map(|java| &java.jars);
     let files = StoredFiles::new(&record.directory_of(current.version), jars);
     let results = ask(candidate, question, files).await?;
     let failed = results.iter().filter(|result| result.is_fatal);

@@ -45,11 +45,8 @@ impl Mask {
             for (group, properties) in &mut spec.properties {
                 for (key, value) in &mut properties.values {
                     let name = format!("{group}.{key}");
-                    hide(
-                        &name,
-                        value,
-                        self.is_for_viewer || version.secret_properties.contains(&name),
-                    );
+                    let is_secret = self.is_for_viewer || version.secret_properties.contains(&name);
+                    hide(&name, value, is_secret);
                 }
             }
             // These can have keys in their text.
@@ -63,11 +60,8 @@ impl Mask {
             }
             hide(&spec.jvm_options.clone(), &mut spec.jvm_options, false);
         }
-        for entry in masked
-            .shared
-            .iter_mut()
-            .flat_map(|shared| &mut shared.entries)
-        {
+        let shared = masked.shared.iter_mut();
+        for entry in shared.flat_map(|shared| &mut shared.entries) {
             *entry = weir_sql::catalog::redacted(entry, self.connectors);
         }
         masked
@@ -87,10 +81,8 @@ pub fn secret_properties(
     };
     let groups = spec.properties.iter();
     let names = groups.flat_map(|(group, properties)| {
-        properties
-            .values
-            .keys()
-            .map(move |key| format!("{group}.{key}"))
+        let keys = properties.values.keys();
+        keys.map(move |key| format!("{group}.{key}"))
     });
     names.filter(is_secret).collect()
 }
@@ -184,11 +176,8 @@ fn fields(version: &v1::ApplicationVersion, with_shared: bool) -> BTreeMap<Strin
     (all["plan"], all["annotations"]) = (json!(short(plan_sha256)), json!(annotations));
     if let Some(code) = code {
         all["python"] = json!(short(&code.python_sha256));
-        all["jars"] = code
-            .jars
-            .iter()
-            .map(|jar| (jar.name.clone(), short(&jar.sha256)))
-            .collect();
+        let entry = |jar: &v1::Artifact| (jar.name.clone(), short(&jar.sha256));
+        all["jars"] = code.jars.iter().map(entry).collect();
     }
     for entry in shared
         .iter()
@@ -197,14 +186,10 @@ fn fields(version: &v1::ApplicationVersion, with_shared: bool) -> BTreeMap<Strin
     {
         let name = entry.name.join(".");
         let name = name.trim_start_matches(&format!("{CATALOG}.{DATABASE}."));
-        let v1::CatalogEntry {
-            sql,
-            options,
-            comment,
-            default_database,
-            ..
-        } = entry;
-        all["shared"][name] = json!({ "sql": sql, "options": options, "comment": comment, "default_database": default_database });
+        all["shared"][name] = json!({
+            "sql": entry.sql, "options": entry.options,
+            "comment": entry.comment, "default_database": entry.default_database,
+        });
     }
     let mut fields = BTreeMap::new();
     flatten("", all, &mut fields);

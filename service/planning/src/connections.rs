@@ -66,19 +66,13 @@ async fn check_built_in(
     replaced: Option<&v1::JobGraph>,
     strictness: Strictness,
 ) -> Checked {
-    let (connectors, is_required) = (
-        candidate.context.connectors,
-        strictness == Strictness::AllPass,
-    );
+    let (connectors, record) = (candidate.context.connectors, candidate.context.record);
     let is_checked = |table: &v1::TableUse| connectors.can_check_connection(&table.connector);
     let own = Vec::from_iter(tables(job.graph()).into_iter().filter(is_checked));
     if own.is_empty() {
         return Checked::default();
     }
-    let known = candidate
-        .context
-        .record
-        .map_or(&[][..], |record| &record.state().identities[..]);
+    let known = record.map_or(&[][..], |record| &record.state().identities[..]);
     let former = replaced.into_iter().flat_map(tables).filter(|old| {
         let is_kept = own.iter().any(|table| table.options == old.options);
         old.is_sink
@@ -89,16 +83,14 @@ async fn check_built_in(
     // Of two spellings that the ledger cannot tell apart, the later one counts.
     let former = Vec::from_iter(former);
     let all = [former.as_slice(), own.as_slice()].concat();
-    let timeout = if is_required {
-        REQUIRED_TIMEOUT
-    } else {
-        TIMEOUT
+    let timeout = match strictness {
+        Strictness::AllPass => REQUIRED_TIMEOUT,
+        _ => TIMEOUT,
     };
-    let checked = candidate
-        .inspector
-        .check_connections(all.clone(), timeout)
-        .await;
-    let results = checked.unwrap_or_else(|error| unchecked(&all, &error.to_string()));
+    let checked = candidate.inspector.check_connections(all.clone(), timeout);
+    let results = checked.await.unwrap_or_else(|error| {
+        Vec::from_iter(all.iter().map(|used| unchecked(used.table.clone(), &error)))
+    });
     let identities = all.iter().zip(&results);
     let identities = identities
         .flat_map(|(table, result)| weir_edits::identified_data(table, result, connectors));
@@ -133,10 +125,8 @@ pub async fn check_histories(
     restored: Option<&v1::JobGraph>,
 ) -> Result<Option<String>> {
     let is_restored = |table: &str| {
-        restored
-            .into_iter()
-            .flat_map(v1::JobGraph::sources)
-            .any(|(_, old)| old.table == table)
+        let mut sources = restored.into_iter().flat_map(v1::JobGraph::sources);
+        sources.any(|(_, old)| old.table == table)
     };
     let operators = graph.vertices.iter().flat_map(|vertex| &vertex.chain);
     let starting = operators.filter(|operator| {
@@ -162,10 +152,10 @@ pub async fn check_histories(
         Err(_) => "it took too long".to_owned(),
     };
     if reason.contains(history::REFUSAL) {
-        return Err(Error::Rejected(Problem::new(
+        return Err(Error::rejected(
             ErrorCode::FailedPrecondition,
             format!("nothing was changed: {reason}"),
-        )));
+        ));
     }
     Ok(Some(format!(
         "the history was not checked, so the job may still refuse it: {reason}"
@@ -174,10 +164,8 @@ pub async fn check_histories(
 
 pub fn enforce(connections: &[v1::TableConnection], strictness: Strictness) -> Result<()> {
     let is_required = strictness == Strictness::AllPass;
-    let counted = connections
-        .iter()
-        .filter(|connection| is_required || connection.is_fatal);
-    let failures = failures(counted);
+    let counts = |connection: &&v1::TableConnection| is_required || connection.is_fatal;
+    let failures = failures(connections.iter().filter(counts));
     if failures.is_empty() {
         return Ok(());
     }
@@ -208,20 +196,12 @@ pub fn failures<'a>(connections: impl IntoIterator<Item = &'a v1::TableConnectio
 
 /// One sentence for each table of a connector jar, except for CDC. These have no check, so they neither pass nor fail.
 pub fn skipped(graph: &v1::JobGraph) -> BTreeSet<String> {
-    let tables = graph.jars().filter_map(|jar| {
-        jar.table
-            .as_ref()
-            .filter(|table| !cdc::is_cdc(table))?
-            .path
-            .last()
-    });
-    tables
-        .map(|table| {
-            format!(
-                "table '{table}': the connection was not checked, because its connector is in a jar"
-            )
-        })
-        .collect()
+    let tables = graph.jars().filter_map(|jar| jar.table.as_ref());
+    let names = tables
+        .filter(|table| !cdc::is_cdc(table))
+        .filter_map(|table| table.path.last());
+    let reason = "the connection was not checked, because its connector is in a jar";
+    BTreeSet::from_iter(names.map(|name| format!("table '{name}': {reason}")))
 }
 
 fn tables(graph: &v1::JobGraph) -> Vec<v1::TableUse> {
@@ -250,24 +230,17 @@ fn tables(graph: &v1::JobGraph) -> Vec<v1::TableUse> {
     tables.collect()
 }
 
-fn unchecked(tables: &[v1::TableUse], reason: &str) -> Vec<v1::TableConnection> {
-    let connections = tables.iter().map(|table| v1::TableConnection {
-        table: table.table.clone(),
+pub fn unchecked(table: String, reason: &Error) -> v1::TableConnection {
+    v1::TableConnection {
+        table,
         error: format!("not checked: {reason}"),
         ..Default::default()
-    });
-    connections.collect()
+    }
 }
 
 /// A table that is used several times passes only if all of its uses do.
 fn per_table(mut connections: Vec<v1::TableConnection>) -> Vec<v1::TableConnection> {
-    connections.sort_by_key(|connection| {
-        (
-            connection.table.clone(),
-            !connection.is_fatal,
-            connection.error.is_empty(),
-        )
-    });
+    connections.sort_by_key(|used| (used.table.clone(), !used.is_fatal, used.error.is_empty()));
     connections.dedup_by(|later, first| later.table == first.table);
     connections
 }

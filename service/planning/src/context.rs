@@ -38,9 +38,8 @@ pub struct Candidate<'a> {
 
 impl<'a> Context<'a> {
     pub(crate) fn record(self, name: &str) -> Result<&'a v1::ApplicationRecord> {
-        Ok(self
-            .record
-            .ok_or_else(|| Refusal::NoApplication(name.to_owned()))?)
+        let missing = || Refusal::NoApplication(name.to_owned()).into();
+        self.record.ok_or_else(missing)
     }
 
     pub(crate) fn version(
@@ -48,10 +47,18 @@ impl<'a> Context<'a> {
         name: &str,
         number: u64,
     ) -> Result<(&'a v1::ApplicationRecord, &'a v1::ApplicationVersion)> {
-        let found = self
-            .record
-            .and_then(|record| Some((record, record.version(number)?)));
+        let version = self.record.and_then(|record| record.version(number));
+        let found = self.record.zip(version);
         Ok(found.ok_or_else(|| Refusal::no_version(name, number))?)
+    }
+
+    pub(crate) fn is_active(self) -> bool {
+        self.record.is_some_and(|record| record.state().job_active)
+    }
+
+    /// The application's current or last job.
+    pub(crate) fn job(self) -> Option<Arc<v1::JobRecord>> {
+        self.cluster.job(&self.record?.state().job_id)
     }
 
     pub(crate) fn target_version(self) -> Option<&'a v1::ApplicationVersion> {
@@ -80,7 +87,7 @@ impl<'a> Candidate<'a> {
     ) -> Result<T> {
         let planner = self
             .inspector
-            .planner(v1::JavaBundle::default(), StoredFiles::default());
+            .planner(Default::default(), Default::default());
         run_planner(&*planner, &self.spec.profile, move |_| read()).await
     }
 }

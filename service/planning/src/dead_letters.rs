@@ -1,15 +1,11 @@
 //! Plans the read of an application's dead-letter table.
 
-use arrow::datatypes::Schema;
 use weir_connectors_api::ConnectorRegistry;
 use weir_connectors_api::replay::Replayable;
-use weir_dataflow::schema::{decode_schema, encode_schema};
-use weir_dataflow::types::{LogicalField, METADATA_KEY};
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
 
-/// The metadata in which connectors tell when a row was written.
-const TIME_KEYS: [&str; 2] = ["timestamp", "file.modification-time"];
+use crate::sample::add_time;
 
 /// The sink that receives the dead letters.
 pub fn table(graph: &v1::JobGraph) -> Option<&v1::Sink> {
@@ -40,17 +36,7 @@ pub fn read(
     };
     connectors.select_written_rows(&mut source);
     connectors.disable_side_effects(&mut source);
-    let columns = decode_schema(&sink.schema)?;
-    let described =
-        connectors.describe_source(&source.connector, &source.options, &columns, &[])?;
-    let mut metadata = described.metadata.into_iter();
-    if let Some((key, time)) = metadata.find(|(key, _)| TIME_KEYS.contains(&key.as_str())) {
-        let field = LogicalField::nullable(time).to_field("written");
-        let field = field.with_metadata([(METADATA_KEY.to_owned(), key)]);
-        let mut fields = columns.fields().to_vec();
-        fields.push(field.into());
-        source.read_schema = encode_schema(&Schema::new(fields));
-    }
+    add_time(&mut source, "written", connectors)?;
     Ok(v1::DeadLetterRead {
         is_replayed: connectors.replayable(&source) == Replayable::Exactly,
         table: Some(source),

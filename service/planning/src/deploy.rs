@@ -116,22 +116,14 @@ impl<'a> Draft<'a> {
         let Candidate { context, spec, .. } = candidate;
         context.cluster.check_isolation(spec)?;
         let target = context.target_version();
-        let given = request
-            .annotations
-            .take()
-            .map(|annotations| annotations.values);
-        let annotations = given
-            .or_else(|| Some(target?.annotations.clone()))
-            .unwrap_or_default();
+        let given = request.annotations.take().map(|given| given.values);
+        let annotations = given.or_else(|| Some(target?.annotations.clone()));
+        let annotations = annotations.unwrap_or_default();
         check_version_annotations(&annotations)?;
         // Another user's rescale does not lift the limit.
-        let reused = context
-            .record
-            .and_then(|record| record.version(request.code_from_version));
-        let author_prefixes = author
-            .application_prefixes
-            .clone()
-            .or_else(|| Some(reused?.author_prefixes.clone()));
+        let reused = || context.record?.version(request.code_from_version);
+        let own = author.application_prefixes.clone();
+        let author_prefixes = own.or_else(|| Some(reused()?.author_prefixes.clone()));
         let script = source.script.as_deref().unwrap_or_default();
         Ok(Self {
             candidate,
@@ -146,11 +138,7 @@ impl<'a> Draft<'a> {
             },
             artifacts: Artifacts::default(),
             restore: request.restore.take().unwrap_or_default(),
-            change: if target.is_some() {
-                Change::Update
-            } else {
-                Change::Create
-            },
+            change: target.map_or(Change::Create, |_| Change::Update),
             same_plan_as: None,
             backfill: None,
             identities: None,
@@ -185,13 +173,9 @@ impl<'a> Draft<'a> {
 
     /// Whether the active job is to go on if its plan stays. A comparison asks for the new plan.
     fn continues_job(&self) -> bool {
-        let record = self.candidate.context.record;
-        record.is_some_and(|record| record.state().job_active)
+        self.candidate.context.is_active()
             && is_latest(&self.restore)
-            && self
-                .request
-                .backfill
-                .is_none_or(|options| options.only_if_needed)
+            && !self.start(None).is_backfill
             && self.request.diff.is_none()
     }
 
@@ -200,10 +184,8 @@ impl<'a> Draft<'a> {
         let (candidate, context) = (self.candidate, self.candidate.context);
         let state = State::find(context, &self.restore).await?;
         let previous = Previous::load(context, context.target_version()).await?;
-        let stored = match previous
-            .as_ref()
-            .filter(|previous| previous.version.number == self.request.code_from_version)
-        {
+        let reused = self.request.code_from_version;
+        let stored = match previous.as_ref().filter(|old| old.version.number == reused) {
             Some(previous) => kept::decide(candidate, source, state.as_ref(), previous).await?,
             None => StoredPlan::Current,
         };
@@ -211,17 +193,10 @@ impl<'a> Draft<'a> {
             self.response.warnings.push(warning.clone());
         }
         let keeps_plan = matches!(stored, StoredPlan::Kept(_));
+        let start = self.start(state.as_ref());
         let mut planned = match stored {
             StoredPlan::Kept(planned) => *planned,
-            _ => {
-                plan(
-                    candidate,
-                    source,
-                    previous.as_ref(),
-                    self.start(state.as_ref()),
-                )
-                .await?
-            }
+            _ => plan(candidate, source, previous.as_ref(), start).await?,
         };
         if let Some(previous) = previous.as_ref().filter(|_| self.continues_job()) {
             planned = kept::across_releases(candidate, source, planned, previous)?;
@@ -242,11 +217,8 @@ impl<'a> Draft<'a> {
     ) -> Result<()> {
         let (candidate, context) = (self.candidate, self.candidate.context);
         let graph = planned.graph();
-        context
-            .cluster
-            .check_graph(&self.version, graph)
-            .await
-            .map_err(Error::caused_by_code)?;
+        let checked = context.cluster.check_graph(&self.version, graph).await;
+        checked.map_err(Error::caused_by_code)?;
         self.restore = with_settings(self.restore.clone(), graph);
         self.change = match change::classify(candidate, &self.version, planned) {
             Change::None if self.request.always_new_version => Change::Policy,
@@ -278,11 +250,8 @@ impl<'a> Draft<'a> {
         }
         self.describe_effects(graph, state.as_ref(), previous.as_ref())
             .await?;
-        self.response.warnings.extend(warnings::other_writers(
-            graph,
-            &author.visible_jobs,
-            context.connectors,
-        ));
+        let others = warnings::other_writers(graph, &author.visible_jobs, context.connectors);
+        self.response.warnings.extend(others);
         for shared in cdc::shared_slots(context, graph).await.unwrap_or_default() {
             let warning = format!(
                 "{shared}, and cannot resume once this one has read it; choose another 'slot.name'"
@@ -301,11 +270,9 @@ impl<'a> Draft<'a> {
         has_state: bool,
     ) -> Result<()> {
         let (context, request) = (self.candidate.context, &self.request);
-        let is_active = context
-            .record
-            .is_some_and(|record| record.state().job_active);
+        let (graph, previous) = (planned.graph(), previous.map(|previous| &previous.plan));
         let replaces_job = self.change == Change::Update || request.backfill.is_some();
-        let starts_job = if is_active {
+        let starts_job = if context.is_active() {
             replaces_job
         } else {
             !request.no_start
@@ -313,9 +280,7 @@ impl<'a> Draft<'a> {
         // A plan of an earlier release is kept only for a restore or rescale.
         let is_enforced = starts_job && !keeps_plan && request.owner.is_empty();
         if is_enforced {
-            context
-                .cluster
-                .check_memory(self.candidate.spec, planned.graph())?;
+            context.cluster.check_memory(self.candidate.spec, graph)?;
         }
         let strictness = if request.require_connections {
             Strictness::AllPass
@@ -329,21 +294,15 @@ impl<'a> Draft<'a> {
             return Ok(());
         };
         // A backfill must know whether its sinks are those of the previous version.
-        let replaced = previous
-            .filter(|_| request.backfill.is_some())
-            .map(|previous| &previous.plan);
+        let replaced = previous.filter(|_| request.backfill.is_some());
         let checked = connections::check(self.candidate, planned, replaced, strictness).await?;
         if !request.dry_run || request.require_connections {
             connections::enforce(&checked.connections, strictness)?;
         }
         let warnings = &mut self.response.warnings;
         if !has_state || request.backfill.is_none() {
-            let restored = previous
-                .filter(|_| has_state || !starts_job)
-                .map(|previous| &previous.plan);
-            warnings.extend(
-                connections::check_histories(self.candidate, planned.graph(), restored).await?,
-            );
+            let restored = previous.filter(|_| has_state || !starts_job);
+            warnings.extend(connections::check_histories(self.candidate, graph, restored).await?);
         }
         warnings.extend(connections::failures(&checked.connections));
         if request.dry_run || request.require_connections {
@@ -365,17 +324,10 @@ impl<'a> Draft<'a> {
             && let Err(refusal) = check_no_backfill(record)
         {
             // Deploying the same definition again follows the backfill in progress.
-            let is_same = requested.is_none()
-                || record
-                    .state()
-                    .queue
-                    .iter()
-                    .any(|progress| progress.backfill == requested);
-            return if self.change == Change::None && is_same {
-                Ok(())
-            } else {
-                Err(refusal.into())
-            };
+            let mut queue = record.state().queue.iter();
+            let is_same = requested.is_none() || queue.any(|queued| queued.backfill == requested);
+            let follows = self.change == Change::None && is_same;
+            return if follows { Ok(()) } else { Err(refusal.into()) };
         }
         let verdict = state::check(graph, state, &self.restore);
         let is_exact = |verdict: &v1::EditVerdict| verdict.kind() == v1::edit_verdict::Kind::Exact;
@@ -388,16 +340,8 @@ impl<'a> Draft<'a> {
             replayable.zip(requested.filter(|options| is_needed || !options.only_if_needed))
         {
             backfill::check_profile(record, self.candidate.profile())?;
-            match backfill::approve(
-                context,
-                record,
-                graph,
-                state,
-                options,
-                self.request.no_start,
-            )
-            .await
-            {
+            let no_start = self.request.no_start;
+            match backfill::approve(context, record, graph, state, options, no_start).await {
                 Ok(mut approved) => {
                     let is_external = |source: &v1::Source| {
                         context.connectors.can_check_connection(&source.connector)
@@ -438,25 +382,19 @@ impl<'a> Draft<'a> {
         previous: Option<&Previous<'_>>,
     ) -> Result<()> {
         let (context, response) = (self.candidate.context, &mut self.response);
-        response.effects = effects(
-            graph,
-            state.filter(|_| self.backfill.is_none()),
-            context.connectors,
-        )?;
+        let state = state.filter(|_| self.backfill.is_none());
+        response.effects = effects(graph, state, context.connectors)?;
         if let Some(previous) = previous {
-            response.warnings.extend(warnings::ignored_start_positions(
-                &previous.plan,
-                graph,
-                &response.effects,
-                context.connectors,
-            ));
+            let (old, effects) = (&previous.plan, &response.effects);
+            let ignored =
+                warnings::ignored_start_positions(old, graph, effects, context.connectors);
+            response.warnings.extend(ignored);
         }
         if self.restore.kind() == v1::restore::Kind::None {
             // Starting without state must also work if the state is unreadable.
             let own = State::find(context, &v1::Restore::default()).await;
-            response
-                .effects
-                .extend(own.iter().flatten().flat_map(State::discarded));
+            let discarded = own.iter().flatten().flat_map(State::discarded);
+            response.effects.extend(discarded);
         }
         Ok(())
     }
@@ -476,16 +414,10 @@ impl<'a> Draft<'a> {
         };
         // The operation that runs the version reports problems with the state.
         let state = State::find(context, &self.restore).await.ok().flatten();
+        let start = self.start(state.as_ref());
         let planned = match kept::decide(candidate, source, state.as_ref(), &previous).await? {
             StoredPlan::Kept(planned) => Some(*planned),
-            StoredPlan::Current => plan(
-                candidate,
-                source,
-                Some(&previous),
-                self.start(state.as_ref()),
-            )
-            .await
-            .ok(),
+            StoredPlan::Current => plan(candidate, source, Some(&previous), start).await.ok(),
             StoredPlan::Outdated { .. } => None,
         };
         if let Some(planned) = planned {
@@ -523,9 +455,7 @@ impl<'a> Draft<'a> {
             self.response.changes = changes::between(target, &self.version, mask);
         }
         let is_new = self.change != Change::None;
-        let is_active = context
-            .record
-            .is_some_and(|record| record.state().job_active);
+        let is_active = context.is_active();
         let restarts = self.backfill.is_some() || (is_active && !is_latest(&self.restore));
         let change = if restarts {
             Change::Update
@@ -541,8 +471,7 @@ impl<'a> Draft<'a> {
         self.response.version = if is_new {
             context
                 .record
-                .map_or(0, |record| record.state().last_version)
-                + 1
+                .map_or(1, |record| record.state().last_version + 1)
         } else {
             context.target_version().map_or(0, |target| target.number)
         };

@@ -1,6 +1,7 @@
 //! Compares a planned version with the one that it would replace: its code, and its rows for a sample of the input.
 
 use weir_application::reconcile::RecordExt as _;
+use weir_application::spec::nonzero;
 use weir_edits::skips;
 use weir_job::artifacts::{of_python, sha256};
 use weir_proto::v1;
@@ -33,10 +34,8 @@ pub(crate) fn check_request(request: &v1::DeployApplicationRequest) -> Result<()
     } else if options.records > LIMITS.records {
         format!("at most {} records of a table can be read", LIMITS.records)
     } else if options.duration_ms > LIMITS.duration_ms {
-        format!(
-            "the tables can be read for at most {} s",
-            LIMITS.duration_ms / 1000
-        )
+        let seconds = LIMITS.duration_ms / 1000;
+        format!("the tables can be read for at most {seconds} s")
     } else if options.shown_rows > LIMITS.shown_rows {
         format!("at most {} rows can be shown", LIMITS.shown_rows)
     } else {
@@ -98,10 +97,7 @@ async fn rows(
     }
     let (mut before, mut after) = (previous.plan.clone(), planned.graph().clone());
     let directory = previous.record.directory_of(previous.version);
-    for artifact in of_python(&mut before)
-        .into_iter()
-        .chain(of_python(&mut after))
-    {
+    for artifact in [&mut before, &mut after].into_iter().flat_map(of_python) {
         let mut files = planned.artifacts.files.iter();
         let content = match files.find(|content| sha256(content) == artifact.sha256) {
             Some(content) => content.clone(),
@@ -118,11 +114,8 @@ async fn rows(
             options: Some(options),
         }),
     };
-    Ok(candidate
-        .inspector
-        .compare(tests)
-        .await
-        .unwrap_or_else(not_compared))
+    let compared = candidate.inspector.compare(tests).await;
+    Ok(compared.unwrap_or_else(not_compared))
 }
 
 fn not_compared(reason: impl ToString) -> v1::ApplicationDiff {
@@ -133,16 +126,9 @@ fn not_compared(reason: impl ToString) -> v1::ApplicationDiff {
 }
 
 fn with_defaults(options: v1::DiffOptions) -> v1::DiffOptions {
-    fn or_default<T: Default + PartialEq>(value: T, default: T) -> T {
-        if value == T::default() {
-            default
-        } else {
-            value
-        }
-    }
     v1::DiffOptions {
-        records: or_default(options.records, DEFAULTS.records),
-        duration_ms: or_default(options.duration_ms, DEFAULTS.duration_ms),
-        shown_rows: or_default(options.shown_rows, DEFAULTS.shown_rows),
+        records: nonzero(options.records).unwrap_or(DEFAULTS.records),
+        duration_ms: nonzero(options.duration_ms).unwrap_or(DEFAULTS.duration_ms),
+        shown_rows: nonzero(options.shown_rows).unwrap_or(DEFAULTS.shown_rows),
     }
 }

@@ -41,10 +41,8 @@ pub enum Error {
 
 impl Error {
     pub(crate) fn undescribed(version: u64, error: &impl std::fmt::Display) -> Self {
-        Self::failed(
-            ErrorCode::Internal,
-            format!("cannot describe version {version}: {error}"),
-        )
+        let message = format!("cannot describe version {version}: {error}");
+        Self::failed(ErrorCode::Internal, message)
     }
 
     /// About the field `code`.
@@ -57,6 +55,10 @@ impl Error {
 
     pub(crate) fn failed(code: ErrorCode, message: impl Into<String>) -> Self {
         Self::Failed(Problem::new(code, message))
+    }
+
+    pub(crate) fn rejected(code: ErrorCode, message: impl Into<String>) -> Self {
+        Self::Rejected(Problem::new(code, message))
     }
 
     pub(crate) fn invalid_request(message: impl Into<String>) -> Self {

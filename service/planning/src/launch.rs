@@ -36,11 +36,8 @@ pub async fn prepare(
 ) -> Result<Launch> {
     let mut history = ledger::history(context).await?;
     let (mut state, mut edit) = (None, Edit::default());
-    if let Some(Restored {
-        point,
-        mut manifest,
-    }) = restored
-    {
+    if let Some(restored) = restored {
+        let (point, mut manifest) = (restored.point, restored.manifest);
         if let Some(record) = context.record.filter(|_| manifest.graph.is_empty()) {
             upgrade::manifest(context, record, point.version, &mut manifest).await?;
             graph.restored_graph.clone_from(&manifest.graph);
@@ -57,18 +54,14 @@ pub async fn prepare(
         }
         let own = State::of_manifest(manifest, point.path.clone(), context.connectors);
         let own = own.with_history(history.clone(), is_latest_point(context, point));
-        edit = own
-            .restore_into(graph, point.allow_non_restored_state)
-            .map_err(|incompatible| {
-                let operation = context.record.and_then(|record| record.active_operation());
-                let is_start = operation.is_some_and(|operation| operation.kind() == Kind::Start);
-                let headline = format!("cannot start from {}", point.path);
-                Error::Rejected(incompatible.explain(
-                    &headline,
-                    if is_start { "start" } else { "deploy" },
-                    None,
-                ))
-            })?;
+        let restored = own.restore_into(graph, point.allow_non_restored_state);
+        edit = restored.map_err(|incompatible| {
+            let operation = context.record.and_then(|record| record.active_operation());
+            let is_start = operation.is_some_and(|operation| operation.kind() == Kind::Start);
+            let command = if is_start { "start" } else { "deploy" };
+            let headline = format!("cannot start from {}", point.path);
+            Error::Rejected(incompatible.explain(&headline, command, None))
+        })?;
         state = Some(own);
     }
     skips::apply(&history.skipped, graph, context.connectors);

@@ -12,9 +12,7 @@ use crate::upgrade;
 
 /// The history that matches the application's latest checkpoint.
 pub async fn history(context: Context<'_>) -> Result<History> {
-    let job = context
-        .record
-        .and_then(|record| context.cluster.job(&record.state().job_id));
+    let job = context.job();
     load(context, job.is_some_and(|job| !job.checkpoints.is_empty())).await
 }
 
@@ -87,10 +85,7 @@ pub async fn check_deletion(
             "application '{}' may have uncommitted output, so nothing was deleted; first {choice}, or pass --discard-uncommitted-output",
             record.name
         );
-        return Err(Error::Rejected(Problem::new(
-            ErrorCode::WrongStatus,
-            message,
-        )));
+        return Err(Error::rejected(ErrorCode::WrongStatus, message));
     }
     // Another cluster, or a job that starts from the kept snapshot, can still commit it.
     if !is_guarded || request.keep_snapshots {
@@ -108,10 +103,8 @@ pub async fn check_deletion(
     } else {
         format!("commit it with {start}")
     };
-    let hazards = tables
-        .into_iter()
-        .map(|table| Hazard::Uncommitted { table });
-    let details = String::from_iter(hazards.map(|hazard| format!("\n  {hazard}")));
+    let line = |table| format!("\n  {}", Hazard::Uncommitted { table });
+    let details = String::from_iter(tables.into_iter().map(line));
     let message = format!(
         "application '{name}' may have uncommitted output, so nothing was deleted; {remedy}{details}\n  \
          to delete the application anyway, keep its snapshots or pass --discard-uncommitted-output"

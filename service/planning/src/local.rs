@@ -70,14 +70,9 @@ impl<'a> Local<'a> {
     /// `None` also if the snapshot cannot be read, which the submission reports.
     async fn state(self) -> Option<State> {
         let path = RESTORE_PATH.text(&self.spec.settings)?;
-        let state = State::read(
-            self.storage,
-            path,
-            format!("savepoint {path}"),
-            self.connectors,
-        )
-        .await;
-        state.ok()
+        let origin = format!("savepoint {path}");
+        let state = State::read(self.storage, path, origin, self.connectors);
+        state.await.ok()
     }
 
     fn script<'s>(self, script: &'s LocalScript<'_>, key_groups: Option<u32>) -> Script<'s>

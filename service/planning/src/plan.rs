@@ -46,22 +46,17 @@ pub async fn plan(
         planner: &*planner,
         settings: settings_of(candidate, start.state.and_then(State::key_groups)),
     });
-    let hosted = hosting::choose(candidate, source, script, start, previous)
-        .await
-        .map_err(Error::caused_by_code)?;
+    let hosted = hosting::choose(candidate, source, script, start, previous).await;
+    let hosted = hosted.map_err(Error::caused_by_code)?;
     let (planned, (bundle, jars)) = match (hosted, script) {
         (Some(hosted), _) => {
             let program = Program {
                 candidate,
                 code: &hosted.program,
-                restore: start.restore,
-                state: start.state,
-                reruns_main: start.reruns_main,
+                start,
             };
-            let mut planned = program
-                .plan(previous)
-                .await
-                .map_err(Error::caused_by_code)?;
+            let planned = program.plan(previous).await;
+            let mut planned = planned.map_err(Error::caused_by_code)?;
             planned.warnings.splice(..0, hosted.warning);
             (planned, Default::default())
         }

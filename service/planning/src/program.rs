@@ -13,6 +13,7 @@ use weir_sql::java::requires_native;
 use crate::context::Candidate;
 use crate::error::{Error, Result};
 use crate::files::{Artifacts, StoredFiles};
+use crate::plan::Start;
 use crate::script::settings_of;
 use crate::settings::program::{ProgramSettings, remove_restore_options};
 use crate::state::State;
@@ -27,10 +28,7 @@ pub struct Program<'a> {
     pub candidate: Candidate<'a>,
     /// Has only `code`, `kind` and `jars`. The files are among the uploads.
     pub code: &'a v1::Program,
-    pub restore: &'a v1::Restore,
-    pub state: Option<&'a State>,
-    /// main() runs even if its inputs are those of the previous version.
-    pub reruns_main: bool,
+    pub start: Start<'a>,
 }
 
 impl Program<'_> {
@@ -40,23 +38,20 @@ impl Program<'_> {
             None => self.newest_plan().await?,
         };
         let earlier = previous.or(newest.as_ref()).map(|earlier| &earlier.plan);
-        let key_groups = self.state.and_then(State::key_groups);
+        let key_groups = self.start.state.and_then(State::key_groups);
         let settings =
             ProgramSettings::new(settings_of(self.candidate, key_groups), self.code, earlier)?;
         let same = previous.filter(|previous| self.has_same_inputs(&settings, previous));
-        let reused = same.filter(|_| !self.reruns_main);
+        let reused = same.filter(|_| !self.start.reruns_main);
         let (graph, directory) = match reused {
-            Some(reused) => (
-                reused.plan.clone(),
-                reused.record.directory_of(reused.version),
-            ),
+            Some(old) => (old.plan.clone(), old.record.directory_of(old.version)),
             None => self.run_main(&settings, same).await?,
         };
         let mut plan = match reused {
             _ if graph.hosted.is_some() => settings.complete(graph, same.is_some())?,
-            Some(reused) => settings
+            Some(old) => settings
                 .of_native()
-                .rescale(graph, reused.version.parallelism)?,
+                .rescale(graph, old.version.parallelism)?,
             None => settings.complete_native(graph)?,
         };
         let code = self.code.code.iter().chain(&self.code.jars);
@@ -76,31 +71,30 @@ impl Program<'_> {
     fn has_same_inputs(&self, settings: &ProgramSettings<'_>, previous: &Previous<'_>) -> bool {
         let Previous { version, plan, .. } = previous;
         // Only main() can check a savepoint of Flink against the job.
-        let imports = self.restore.kind() == v1::restore::Kind::Savepoint
-            && self.state.and_then(State::flink_savepoint).is_some();
+        let imports = self.start.restore.kind() == v1::restore::Kind::Savepoint
+            && self.start.state.and_then(State::flink_savepoint).is_some();
         if imports || !settings.can_reuse(version, plan) {
             return false;
         }
-        let has_hosted_state = self.state.is_some_and(State::is_hosted);
+        let has_hosted_state = self.start.state.is_some_and(State::is_hosted);
         if plan.hosted.is_some() {
             return has_hosted_state || !requires_native(&PLANNER.get(&plan.options));
         }
-        let key_groups = self.state.and_then(State::key_groups);
-        !has_hosted_state
-            && key_groups.is_none_or(|count| count == plan.max_parallelism)
-            && settings
+        let key_groups = self.start.state.and_then(State::key_groups);
+        let rescaled = || {
+            settings
                 .of_native()
                 .rescale(plan.clone(), version.parallelism)
-                .is_ok()
+        };
+        !has_hosted_state
+            && key_groups.is_none_or(|count| count == plan.max_parallelism)
+            && rescaled().is_ok()
     }
 
     /// The previous version can be one that is not planned yet.
     async fn newest_plan(&self) -> Result<Option<Previous<'_>>> {
         let context = self.candidate.context;
-        let versions = context
-            .record
-            .into_iter()
-            .flat_map(|record| &record.versions);
+        let versions = context.record.iter().flat_map(|record| &record.versions);
         let planned = versions.filter(|version| version.is_planned());
         Previous::load(context, planned.max_by_key(|version| version.number)).await
     }
@@ -113,8 +107,8 @@ impl Program<'_> {
     ) -> Result<(v1::JobGraph, String)> {
         let mut program = settings.program();
         program.native = Some(v1::NativePlanning {
-            has_hosted_state: self.state.is_some_and(State::is_hosted),
-            has_native_state: self.state.is_some_and(|state| !state.is_hosted()),
+            has_hosted_state: self.start.state.is_some_and(State::is_hosted),
+            has_native_state: self.start.state.is_some_and(|state| !state.is_hosted()),
             defaults: settings.native_defaults(),
         });
         if let Some(same) = same.filter(|same| same.plan.hosted.is_some()) {
@@ -129,20 +123,18 @@ impl Program<'_> {
             };
             program.settings.insert(PARALLELISM.to_string(), planned);
         }
-        if let Some(state) = self.state
+        if let Some(state) = self.start.state
             && let Some(path) = state.flink_savepoint()
         {
             path.clone_into(&mut program.flink_savepoint);
             program.allow_non_restored_state =
-                self.restore.allow_non_restored_state || state.may_drop;
+                self.start.restore.allow_non_restored_state || state.may_drop;
         }
         let (mut graph, directory) = self.candidate.inspector.run_main(program.clone()).await?;
         remove_restore_options(&mut graph, &program)?;
         if (graph.hosted.is_some() && graph.python.is_some()) || graph.replay.is_some() {
-            return Err(Error::failed(
-                ErrorCode::Internal,
-                "main() has produced a job that no program can build",
-            ));
+            let message = "main() has produced a job that no program can build";
+            return Err(Error::failed(ErrorCode::Internal, message));
         }
         if graph.hosted.is_some() {
             let given = program.settings.remove(PARALLELISM.key);

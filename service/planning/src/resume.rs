@@ -36,10 +36,8 @@ async fn check_version(
 ) -> Result<v1::Restore> {
     let is_running =
         record.state().job_active && record.state().desired_state() == v1::DesiredState::Running;
-    let Some(version) = record
-        .target_version()
-        .filter(|version| version.is_planned() && !is_running)
-    else {
+    let target = record.target_version();
+    let Some(version) = target.filter(|version| version.is_planned() && !is_running) else {
         return Ok(restore);
     };
     let graph = runnable_plan(context, record, version, &restore).await?;
@@ -90,10 +88,11 @@ pub async fn inherit_allowances(
     };
     let later = context.load_plan(record, writer).await?;
     // A permission covers one deployment, so the versions in between have their own.
+    let origins = version.origin() + 1..writer.origin();
     let between = record
         .versions
         .iter()
-        .filter(|other| (version.origin() + 1..writer.origin()).contains(&other.origin()));
+        .filter(|other| origins.contains(&other.origin()));
     let between = between.filter_map(|other| Some(&other.spec.as_ref()?.settings));
     for options in between.chain([&later.options]) {
         let allowed = ALLOWANCES.iter().filter(|setting| setting.get(options));
@@ -125,9 +124,8 @@ pub async fn plan_stored(
     let own = Some(version).filter(|version| version.is_planned());
     let previous = Previous::load(context, own.or(record.current_version())).await?;
     // The jars that a script names on S3 are part of its version, and may have changed there.
-    if let Some(job) = own
-        .and(previous.as_ref())
-        .and_then(|own| own.plan.hosted.as_ref())
+    let stored = own.and(previous.as_ref());
+    if let Some(job) = stored.and_then(|own| own.plan.hosted.as_ref())
         && source.script.is_some()
     {
         if source.code.jars.len() < job.jars.len() {
@@ -144,11 +142,8 @@ pub async fn plan_stored(
         is_backfill: false,
     };
     let mut planned = plan(candidate, &mut source, previous.as_ref(), start).await?;
-    context
-        .cluster
-        .check_graph(version, planned.graph())
-        .await
-        .map_err(Error::caused_by_code)?;
+    let checked = context.cluster.check_graph(version, planned.graph()).await;
+    checked.map_err(Error::caused_by_code)?;
     // The stored plan is replaced only by one that can start.
     if let Some(state) = state.as_ref().filter(|_| version.is_planned()) {
         check(planned.graph(), state, restore).map_err(|incompatible| {

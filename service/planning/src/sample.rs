@@ -91,23 +91,27 @@ pub fn add_record_times(
     connectors: ConnectorRegistry,
 ) -> weir_dataflow::Result<()> {
     for operator in graph.operators_mut() {
-        let Some(Kind::Source(source)) = &mut operator.kind else {
-            continue;
-        };
-        let table = decode_schema(&source.table_schema)?;
-        let all = connectors.describe_source(
-            &source.connector,
-            &source.options,
-            &table,
-            &source.primary_key,
-        )?;
-        let is_time = |key: &str| ["timestamp", "file.modification-time"].contains(&key);
-        if let Some((key, time)) = all.metadata.into_iter().find(|(key, _)| is_time(key)) {
-            let time = Field::new(RECORD_TIME_COLUMN, time.to_arrow(), true);
-            let mut fields = decode_schema(&source.read_schema)?.fields().to_vec();
-            fields.push(time.with_metadata([(METADATA_KEY.to_owned(), key)]).into());
-            source.read_schema = encode_schema(&Schema::new(fields));
+        if let Some(Kind::Source(source)) = &mut operator.kind {
+            add_time(source, RECORD_TIME_COLUMN, connectors)?;
         }
+    }
+    Ok(())
+}
+
+/// Adds a column with the time at which a row was written, if the connector tells that.
+pub fn add_time(
+    source: &mut v1::Source,
+    column: &str,
+    connectors: ConnectorRegistry,
+) -> weir_dataflow::Result<()> {
+    let (table, key) = (decode_schema(&source.table_schema)?, &source.primary_key);
+    let all = connectors.describe_source(&source.connector, &source.options, &table, key)?;
+    let is_time = |key: &str| ["timestamp", "file.modification-time"].contains(&key);
+    if let Some((key, time)) = all.metadata.into_iter().find(|(key, _)| is_time(key)) {
+        let time = Field::new(column, time.to_arrow(), true);
+        let mut fields = decode_schema(&source.read_schema)?.fields().to_vec();
+        fields.push(time.with_metadata([(METADATA_KEY.to_owned(), key)]).into());
+        source.read_schema = encode_schema(&Schema::new(fields));
     }
     Ok(())
 }
@@ -116,18 +120,12 @@ fn check_code(graphs: [&v1::JobGraph; 2]) -> Result<(), NotComparable> {
     if graphs.iter().any(|graph| graph.hosted.is_some()) {
         return Err(NotComparable::Hosted);
     }
-    if graphs
-        .iter()
-        .any(|graph| graph.java.is_some() || graph.has_hosted_vertices())
-    {
+    let has_jar = |graph: &v1::JobGraph| graph.java.is_some() || graph.has_hosted_vertices();
+    if graphs.into_iter().any(has_jar) {
         return Err(NotComparable::Jar);
     }
-    let vertices = graphs.iter().flat_map(|graph| &graph.vertices);
-    let uses = BTreeSet::from_iter(
-        vertices
-            .flat_map(|vertex| &vertex.chain)
-            .flat_map(uses_of_clock),
-    );
+    let operators = graphs.iter().flat_map(|graph| graph.operators());
+    let uses = BTreeSet::from_iter(operators.flat_map(uses_of_clock));
     if uses.is_empty() {
         Ok(())
     } else {
@@ -142,15 +140,10 @@ fn share<'a>(
     is_lookup: bool,
 ) -> Result<&'a mut v1::TableSample, NotComparable> {
     let mut index = samples.len();
-    for (at, sample) in samples
-        .iter_mut()
-        .enumerate()
-        .filter(|(_, sample)| sample.is_lookup == is_lookup)
-    {
-        if let Some(read) = sample
-            .source
-            .as_mut()
-            .filter(|read| decodes_alike(read, source))
+    for (at, sample) in samples.iter_mut().enumerate() {
+        if let Some(read) = &mut sample.source
+            && sample.is_lookup == is_lookup
+            && decodes_alike(read, source)
             && let Some(schema) = united(read, source)?
         {
             (read.read_schema, index) = (schema, at);
@@ -215,16 +208,10 @@ fn settle(
         return Ok(());
     };
     if sample.is_lookup {
-        let schema = decode_schema(&source.table_schema)?;
-        let scan = connectors.describe_source(
-            &source.connector,
-            &source.options,
-            &schema,
-            &source.primary_key,
-        );
-        return scan
-            .map(drop)
-            .map_err(|_| NotComparable::Unscannable(source.table.clone()));
+        let (schema, key) = (decode_schema(&source.table_schema)?, &source.primary_key);
+        let scan = connectors.describe_source(&source.connector, &source.options, &schema, key);
+        let unscannable = |_| NotComparable::Unscannable(source.table.clone());
+        return scan.map(drop).map_err(unscannable);
     }
     sample.is_replayed = connectors.replayable(source) == Replayable::Exactly;
     connectors.disable_side_effects(source);
@@ -233,11 +220,8 @@ fn settle(
         .zip(earlier)
         .filter(|(_, other)| !other.is_lookup && other.repeats.is_none());
     for (index, leader) in leaders {
-        let Some(other) = leader
-            .source
-            .as_ref()
-            .filter(|other| other.connector == source.connector)
-        else {
+        let other = leader.source.as_ref();
+        let Some(other) = other.filter(|other| other.connector == source.connector) else {
             continue;
         };
         let theirs = Table::of_source(other, connectors);

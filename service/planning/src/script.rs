@@ -47,15 +47,10 @@ impl Script<'_> {
     /// The plan as a version stores it: without the content of its files.
     pub async fn plan_detached(self, state: Option<&State>) -> Result<(Plan, Artifacts)> {
         let mut plan = self.plan_for(state).await?;
-        let mut files = artifacts::detach(&mut plan.graph)?;
-        files.push(self.text.to_owned().into());
-        Ok((
-            plan,
-            Artifacts {
-                files,
-                ..Artifacts::default()
-            },
-        ))
+        let mut artifacts = Artifacts::default();
+        artifacts.files.extend(artifacts::detach(&mut plan.graph)?);
+        artifacts.files.push(self.text.to_owned().into());
+        Ok((plan, artifacts))
     }
 
     /// For tests and previews, whose script may end with a query.
@@ -71,16 +66,10 @@ impl Script<'_> {
     /// `None` if Weir's planner handles the script.
     pub async fn hosting(self, has_hosted_state: bool) -> Result<Option<HostedScript>> {
         let (text, python) = (self.text.to_owned(), self.python.clone());
-        let (defaults, properties) = (
-            unchecked_defaults(self.settings),
-            properties(self.settings.spec),
-        );
-        let detect = move |environment| {
-            let environment = Environment {
-                python,
-                has_hosted_state,
-                ..environment
-            };
+        let defaults = unchecked_defaults(self.settings);
+        let properties = properties(self.settings.spec);
+        let detect = move |mut environment: Environment| {
+            (environment.python, environment.has_hosted_state) = (python, has_hosted_state);
             needs_flink(&text, &defaults, Some(&properties), &environment)
         };
         run_planner(self.planner, &self.settings.spec.profile, detect).await
@@ -96,11 +85,8 @@ impl Script<'_> {
         self,
         planner: Planner<T>,
     ) -> Result<(T, Vec<v1::CatalogEntry>)> {
-        let defaults = SessionDefaults {
-            connectors: self.settings.connectors,
-            default_parallelism: 0,
-            options: self.settings.resolve(Code::Script)?,
-        };
+        let mut defaults = SessionDefaults::new(self.settings.connectors);
+        defaults.options = self.settings.resolve(Code::Script)?;
         let (text, python) = (self.text.to_owned(), self.python.clone());
         let properties = properties(self.settings.spec);
         let batch_plan = self.settings.batch_plan;
@@ -129,13 +115,10 @@ pub fn settings_of(candidate: Candidate<'_>, key_groups: Option<u32>) -> Setting
 
 /// For examining a script that may turn out to be hosted, so that its settings cannot be validated yet.
 pub fn unchecked_defaults(settings: Settings<'_>) -> SessionDefaults {
-    let mut options = settings.job_defaults.clone();
-    options.extend(settings.spec.settings.clone());
-    SessionDefaults {
-        connectors: settings.connectors,
-        default_parallelism: 0,
-        options,
-    }
+    let mut defaults = SessionDefaults::new(settings.connectors);
+    defaults.options.clone_from(settings.job_defaults);
+    defaults.options.extend(settings.spec.settings.clone());
+    defaults
 }
 
 /// The runtime properties that a script can refer to.

@@ -74,6 +74,20 @@ pub struct Plan {
     pub shared: Option<v1::SharedDefinitions>,
 }
 
+impl Plan {
+    fn new(mut graph: v1::JobGraph, parallelism: u32, warnings: Vec<String>) -> Self {
+        graph
+            .options
+            .insert(PARALLELISM.to_string(), parallelism.to_string());
+        Self {
+            graph,
+            parallelism,
+            warnings,
+            shared: None,
+        }
+    }
+}
+
 /// Everything besides the code that determines the settings of a plan.
 #[derive(Clone, Copy)]
 pub struct Settings<'a> {
@@ -107,11 +121,8 @@ impl Settings<'_> {
             }
             (Code::Program, Target::Local) => {
                 let own = self.spec.settings.get(PARALLELISM.key).cloned();
-                let parallelism = self
-                    .spec
-                    .initial_parallelism()
-                    .map(|field| field.to_string())
-                    .or(own);
+                let field = self.spec.initial_parallelism();
+                let parallelism = field.map(|count| count.to_string()).or(own);
                 options.extend(parallelism.map(|value| (PARALLELISM.to_string(), value)));
             }
         }
@@ -137,10 +148,8 @@ impl Settings<'_> {
         options.insert(JOB_NAME.to_string(), self.spec.name.clone());
         match code {
             Code::Script => {
-                options.extend(
-                    self.key_groups
-                        .map(|count| (MAX_PARALLELISM.to_string(), count.to_string())),
-                );
+                let count = self.key_groups.map(|count| count.to_string());
+                options.extend(count.map(|count| (MAX_PARALLELISM.to_string(), count)));
                 options.extend(MANAGED.map(|(key, value)| (key.to_owned(), value.to_owned())));
             }
             // As a plain job, a program with bounded sources would give up after a few restarts.
@@ -187,10 +196,8 @@ impl Settings<'_> {
         if !options.contains_key(MAX_PARALLELISM.key) {
             // Enough for the highest parallelism that the application may reach.
             let mut session = SessionOptions::with_defaults(options).map_err(general)?;
-            let highest = self
-                .spec
-                .autoscaling_policy()
-                .map_or(1, |policy| policy.max);
+            let policy = self.spec.autoscaling_policy();
+            let highest = policy.map_or(1, |policy| policy.max);
             let highest = highest.max(session.parallelism()).to_string();
             session
                 .set(TABLE_PARALLELISM.key, &highest)
@@ -203,20 +210,14 @@ impl Settings<'_> {
     }
 
     fn check_fields(&self, key_groups: u32) -> Result<(), SpecError> {
-        let autoscaling = self
-            .spec
-            .autoscaling
-            .filter(|autoscaling| autoscaling.enabled);
-        let (min, max) =
-            autoscaling.map_or((0, 0), |autoscaling| (autoscaling.min, autoscaling.max));
+        let autoscaling = self.spec.autoscaling.filter(|given| given.enabled);
+        let v1::AutoscalingSpec { min, max, .. } = autoscaling.unwrap_or_default();
+        // A local job never grows.
+        let max = if self.target == Target::Local { 0 } else { max };
         let fields: [(&[&str], u32); 3] = [
             (&["parallelism"], self.spec.parallelism),
             (&["autoscaling", "min"], min),
-            // A local job never grows.
-            (
-                &["autoscaling", "max"],
-                if self.target == Target::Local { 0 } else { max },
-            ),
+            (&["autoscaling", "max"], max),
         ];
         let Some((field, value)) = fields.into_iter().find(|(_, value)| *value > key_groups) else {
             return Ok(());
@@ -283,10 +284,8 @@ fn conflict(key: &str, value: &str) -> Option<SpecError> {
         Some(SpecError::new(&[], message).marking(remedy))
     };
     if (key, value) == (SCHEDULER.key, "adaptive") || key == SCHEDULER_MODE.key {
-        instead(
-            "an application cannot use the adaptive scheduler",
-            use_autoscaling(),
-        )
+        let reason = "an application cannot use the adaptive scheduler";
+        instead(reason, use_autoscaling())
     } else if key == RESTORE_PATH.key {
         let remedy = Action::UseSavepoint.worded("use `weir app deploy --from-savepoint` once");
         instead("an application resumes from its own state", remedy)

@@ -18,7 +18,7 @@ use crate::error::{Error, Result};
 use crate::files::{self, Artifacts, StoredFiles, file_name};
 use crate::storage::{Storage, load_file};
 use crate::upgrade::describe_code;
-use python::BundleOrigin;
+use python::BundleOrigin::{OtherScript, SameScript};
 
 /// Jar files are zip archives too.
 const ZIP_SIGNATURE: &[u8] = b"PK\x03\x04";
@@ -55,30 +55,24 @@ impl Source {
                 ));
             }
             let (record, version) = context.version(&spec.name, request.code_from_version)?;
-            let mut stored = Self::of_version(context.storage, record, version)
-                .await?
-                .with_kind(chosen)?;
-            stored
-                .fetch_python(candidate, BundleOrigin::SameScript)
-                .await?;
+            let stored = Self::of_version(context.storage, record, version).await?;
+            let mut stored = stored.with_kind(chosen)?;
+            stored.fetch_python(candidate, SameScript).await?;
             return Ok(stored);
         }
-        if python
-            .as_ref()
-            .is_some_and(|bundle| bundle.sources.is_some())
-        {
+        let given = python.as_ref();
+        if given.is_some_and(|bundle| bundle.sources.is_some()) {
             return Err(Error::of_code("only the job manager sets 'python.sources'"));
         }
-        let is_described = python
-            .as_ref()
-            .is_some_and(|bundle| *bundle != v1::PythonBundle::default());
-        if request.python_from_version != 0 {
+        let is_described = given.is_some_and(|bundle| *bundle != v1::PythonBundle::default());
+        let inherited = request.python_from_version;
+        if inherited != 0 {
             if python.is_some() {
                 return Err(Error::of_code(
                     "set either 'python' or 'python_from_version', not both",
                 ));
             }
-            let (record, version) = context.version(&spec.name, request.python_from_version)?;
+            let (record, version) = context.version(&spec.name, inherited)?;
             python =
                 Some(load_bundle(context.storage, record, version, version.python_sha256()).await?);
         }
@@ -100,15 +94,11 @@ impl Source {
             return Ok(source);
         }
         source.set_python(python.unwrap_or_default());
-        if request.python_from_version != 0 && source.code.jars.is_empty() {
-            source
-                .inherit_jars(candidate, request.python_from_version)
-                .await?;
+        if inherited != 0 && source.code.jars.is_empty() {
+            source.inherit_jars(candidate, inherited).await?;
         }
         if !is_described {
-            source
-                .fetch_python(candidate, BundleOrigin::OtherScript)
-                .await?;
+            source.fetch_python(candidate, OtherScript).await?;
         }
         Ok(source)
     }
@@ -122,10 +112,8 @@ impl Source {
         };
         let named = jars::named(candidate, script).await?;
         let mut matched = jars::by_path(&named, &earlier.jars);
-        self.code.jars = named
-            .iter()
-            .filter_map(|jar| matched.remove(&jar.path))
-            .collect();
+        let jars = named.iter().filter_map(|jar| matched.remove(&jar.path));
+        self.code.jars = jars.collect();
         self.artifacts.stored =
             StoredFiles::new(&record.directory_of(version), self.code.jars.iter());
         Ok(())
@@ -203,19 +191,14 @@ impl Source {
         &self,
         candidate: Candidate<'a>,
     ) -> Result<Box<dyn RecordingPlanner + 'a>> {
-        let mut bundle = self.java.clone();
-        bundle
-            .flink_version
-            .clone_from(&candidate.spec.flink_version);
+        let (mut bundle, stored) = (self.java.clone(), self.artifacts.stored.clone());
+        bundle.flink_version = candidate.spec.flink_version.clone();
         if let Some(script) = self.script.as_ref().filter(|_| !self.code.jars.is_empty()) {
-            let named = jars::named(candidate, script)
-                .await
-                .map_err(Error::caused_by_code)?;
+            let named = jars::named(candidate, script).await;
+            let named = named.map_err(Error::caused_by_code)?;
             bundle.jars.extend(jars::by_path(&named, &self.code.jars));
         }
-        Ok(candidate
-            .inspector
-            .planner(bundle, self.artifacts.stored.clone()))
+        Ok(candidate.inspector.planner(bundle, stored))
     }
 
     async fn of_archive(candidate: Candidate<'_>, kind: Kind, content: Bytes) -> Result<Self> {
@@ -224,10 +207,8 @@ impl Source {
             uploads.add_object(&spec.code, &spec.code_version).await?
         } else {
             let name = named_as(file_name(&spec.code), kind);
-            (
-                upload(candidate, &name, &content).await?,
-                files::md5(&content),
-            )
+            let file = upload(candidate, &name, &content).await?;
+            (file, files::md5(&content))
         };
         file.name = named_as(&file.name, kind);
         let code = v1::ApplicationCode {
@@ -244,22 +225,16 @@ impl Source {
         let Some(mut file) = given.code.filter(|_| kind != Kind::Unspecified) else {
             return Err(Error::of_code("a program needs its 'code' and its 'kind'"));
         };
-        candidate
-            .uploads
-            .add(std::iter::once(&mut file).chain(&mut jars).collect())
-            .await?;
+        let files = std::iter::once(&mut file).chain(&mut jars);
+        candidate.uploads.add(files.collect()).await?;
         let code = v1::ApplicationCode {
             kind: kind.into(),
             file: Some(file),
             jars,
             ..Default::default()
         };
-        Self::of_stored(
-            candidate.context.storage,
-            code,
-            candidate.uploads.directory()?,
-        )
-        .await
+        let directory = candidate.uploads.directory()?;
+        Self::of_stored(candidate.context.storage, code, directory).await
     }
 
     fn of_files(code: v1::ApplicationCode, directory: &str) -> Self {
@@ -275,10 +250,8 @@ impl Source {
     /// An archive can be run as a jar or as a Python program.
     fn with_kind(mut self, kind: Option<Kind>) -> Result<Self> {
         let current = self.code.kind();
-        let Some((kind, file)) = kind
-            .filter(|kind| *kind != current)
-            .zip(self.code.file.as_mut())
-        else {
+        let changed = kind.filter(|kind| *kind != current);
+        let Some((kind, file)) = changed.zip(self.code.file.as_mut()) else {
             return Ok(self);
         };
         if kind == Kind::Sql || current == Kind::Sql {
@@ -298,9 +271,8 @@ impl Source {
             None => self
                 .code
                 .file
-                .iter()
-                .map(|file| file.sha256.as_str())
-                .collect(),
+                .as_ref()
+                .map_or_default(|file| file.sha256.clone()),
         }
     }
 }
@@ -354,10 +326,8 @@ async fn read_script(candidate: Candidate<'_>, content: Bytes) -> Result<Bytes> 
         return Ok(content);
     }
     let Candidate { spec, uploads, .. } = candidate;
-    match uploads
-        .download(&spec.code, &spec.code_version, SQL_SCRIPT_BYTES as u64)
-        .await?
-    {
+    let download = uploads.download(&spec.code, &spec.code_version, SQL_SCRIPT_BYTES as u64);
+    match download.await? {
         Download::Content(content) => Ok(content),
         Download::TooLarge { bytes } => Err(too_large(bytes)),
     }

@@ -5,7 +5,8 @@ mod find;
 mod incompatible;
 
 use weir_application::reconcile::Refusal;
-use weir_common::problem::{ErrorCode, Problem};
+pub use weir_application::reconcile::is_latest;
+use weir_common::problem::ErrorCode;
 use weir_common::settings::IGNORE_UNCLAIMED_STATE;
 use weir_connectors_api::ConnectorRegistry;
 use weir_edits::ledger::{Assessment, Hazard, History, Start};
@@ -103,9 +104,8 @@ impl State {
             max_parallelism: graph.max_parallelism,
             flink_version: graph
                 .hosted
-                .iter()
-                .map(|job| job.flink_version.as_str())
-                .collect(),
+                .as_ref()
+                .map_or_default(|job| job.flink_version.clone()),
             operators: operators.filter(has_state).map(placeholder_state).collect(),
             descriptions,
             graph: weir_edits::stored_graph(graph, connectors),
@@ -113,11 +113,8 @@ impl State {
             commit_status: v1::CommitStatus::Confirmed.into(),
             ..Default::default()
         };
-        Ok(Self::of_manifest(
-            manifest,
-            format!("the state of version {version}"),
-            connectors,
-        ))
+        let origin = format!("the state of version {version}");
+        Ok(Self::of_manifest(manifest, origin, connectors))
     }
 
     /// Like [`check`], and adapts the graph of the job that is about to restore the state.
@@ -141,10 +138,7 @@ impl State {
             if weir_job::JobKind::of(graph) == weir_job::JobKind::Hosted {
                 return Ok(Edit::default());
             }
-            return Err(Incompatible::of_state(Problem::new(
-                ErrorCode::IncompatibleState,
-                ManifestError::Flink.to_string(),
-            )));
+            return Err(Incompatible::because(ManifestError::Flink.to_string()));
         };
         weir_edits::adopt(graph, manifest);
         let judged = weir_edits::judge(graph, manifest.clone(), may_drop, self.connectors);
@@ -156,15 +150,10 @@ impl State {
                 problem
             })
         })?;
-        let assessment = self
-            .assess(graph)
-            .map_err(|error| Incompatible::of_state(error.into()))?;
-        let refused = Vec::from_iter(
-            assessment
-                .hazards
-                .iter()
-                .filter(|hazard| hazard.needs_consent()),
-        );
+        let assessment = self.assess(graph);
+        let assessment = assessment.map_err(|error| Incompatible::of_state(error.into()))?;
+        let hazards = assessment.hazards.iter();
+        let refused = Vec::from_iter(hazards.filter(|hazard| hazard.needs_consent()));
         if !may_drop && !refused.is_empty() {
             return Err(Incompatible::of_hazards(&refused));
         }
@@ -257,13 +246,10 @@ impl State {
         let fates = self
             .manifest()
             .and_then(|manifest| self.fates(graph, manifest).ok());
-        let empty = fates
-            .into_iter()
-            .flatten()
-            .filter(|fate| fate.verdict == Verdict::Rebuild && !is_sink(&fate.operator_uid));
-        empty
-            .map(|fate| format!("{}: {}", fate.operator_name, fate.reason))
-            .collect()
+        let mut empty = fates.unwrap_or_default();
+        empty.retain(|fate| fate.verdict == Verdict::Rebuild && !is_sink(&fate.operator_uid));
+        let line = |fate: &Fate| format!("{}: {}", fate.operator_name, fate.reason);
+        empty.iter().map(line).collect()
     }
 }
 
@@ -304,31 +290,26 @@ pub(crate) fn effects(
     };
     let effect = |fate: Fate| v1::StateEffect {
         operator: fate.operator_name,
-        action: match fate.verdict {
-            Verdict::Keep => "keep",
-            Verdict::Migrate => "migrate",
-            Verdict::Drop => "drop",
-            Verdict::Rebuild => "rebuild",
-        }
-        .to_owned(),
+        action: action_name(fate.verdict).to_owned(),
         reason: fate.reason,
     };
-    Ok(state
-        .fates(graph, manifest)?
-        .into_iter()
-        .map(effect)
-        .collect())
+    let fates = state.fates(graph, manifest)?;
+    Ok(fates.into_iter().map(effect).collect())
+}
+
+pub fn action_name(verdict: Verdict) -> &'static str {
+    match verdict {
+        Verdict::Keep => "keep",
+        Verdict::Migrate => "migrate",
+        Verdict::Drop => "drop",
+        Verdict::Rebuild => "rebuild",
+    }
 }
 
 /// Adds what the plan's own settings allow.
 pub(crate) fn with_settings(mut restore: v1::Restore, graph: &v1::JobGraph) -> v1::Restore {
     restore.allow_non_restored_state |= IGNORE_UNCLAIMED_STATE.get(&graph.options);
     restore
-}
-
-/// Whether it asks for the application's own newest state.
-pub fn is_latest(restore: &v1::Restore) -> bool {
-    matches!(restore.kind(), Kind::Unspecified | Kind::Latest)
 }
 
 pub fn check_restore(restore: &v1::Restore) -> Result<()> {

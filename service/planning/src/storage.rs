@@ -55,11 +55,8 @@ impl Storage for S3Config {
 pub async fn load_file(storage: &dyn Storage, directory: &str, hash: &str) -> Result<Bytes> {
     let content = storage.read(directory, hash).await?;
     if sha256(&content) != hash {
-        return Err(damaged(
-            directory,
-            hash,
-            "its content does not match its SHA-256".to_owned(),
-        ));
+        let reason = "its content does not match its SHA-256".to_owned();
+        return Err(damaged(directory, hash, reason));
     }
     Ok(content)
 }

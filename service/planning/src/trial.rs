@@ -10,13 +10,11 @@ use crate::source::Source;
 
 /// The script may use the Python functions and the jars of the target version. Refuses one that is not native.
 pub async fn plan_for_tests(candidate: Candidate<'_>, script: String) -> Result<v1::JobGraph> {
+    let Candidate { context, spec, .. } = candidate;
     let mut request = v1::DeployApplicationRequest {
         code: script.into_bytes(),
         code_kind: v1::program::Kind::Sql.into(),
-        python_from_version: candidate
-            .context
-            .target_version()
-            .map_or(0, |version| version.number),
+        python_from_version: context.target_version().map_or(0, |target| target.number),
         ..Default::default()
     };
     let mut source = Source::of_request(candidate, &mut request).await?;
@@ -40,13 +38,9 @@ pub async fn plan_for_tests(candidate: Candidate<'_>, script: String) -> Result<
     }
     let graph = script.with_parallelism(1).plan_for_trial().await?.graph;
     let version = v1::ApplicationVersion {
-        spec: Some(candidate.spec.clone()),
+        spec: Some(spec.clone()),
         ..Default::default()
     };
-    candidate
-        .context
-        .cluster
-        .check_graph(&version, &graph)
-        .await?;
+    context.cluster.check_graph(&version, &graph).await?;
     Ok(graph)
 }

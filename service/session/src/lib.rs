@@ -22,4 +22,4 @@ pub use cluster::{Cluster, LocalJars, SubmittedJob};
 pub use completion::Completer;
 pub use service::sample::SampleBuilder;
 pub use service::state_tables::{StoredTable, column_list, declare_state};
-pub use service::{JavaProvider, QUERY_REQUEST_PREFIX, Remains, SqlApi, statement_kind};
+pub use service::{JavaProvider, Offline, QUERY_REQUEST_PREFIX, Remains, SqlApi, statement_kind};

@@ -261,6 +261,10 @@ fn an_apply_continues_after_a_failure_and_leaves_a_stop_alone() {
     let tags = json!({"team": "payments", "weir-project": "shop/prod"});
     assert_eq!(shop.0.status("counts")["tags"], tags);
     shop.expect_actions("--env prod", 0, json!({"counts": "none", "ticks": "none"}));
+
+    shop.remove("ticks");
+    let left = json!({"counts": "none", "ticks": "keep"});
+    shop.expect_actions("--env prod --prune", 0, left);
 }
 
 #[test]
@@ -381,6 +385,26 @@ fn programs_and_shared_functions_are_planned_like_scripts() {
     shop.edit("weir-project.yaml", "hunter2", "hunter3");
     let change = json!([{"field": "properties.db.login", "old": "******", "new": "******"}]);
     assert_eq!(shop.plan("--env prod", 3)["program"]["changes"], change);
+}
+
+#[test]
+fn common_slips_are_accepted_or_explained() {
+    let shop = Shop::new();
+    shop.expect_actions("--env prod ticks.yaml", 3, json!({"ticks": "create"}));
+    shop.run("project plan --env prod tiks")
+        .refuses(&["did you mean 'ticks'?"]);
+
+    let http = shop.0.http.trim_start_matches("http://");
+    shop.run(&format!("project plan --env prod --jobmanager {http}"))
+        .refuses(&["not the dashboard's"]);
+
+    let hint = "did you mean '${filter.status}'?";
+    shop.add("ticks", &format!("{TICKS} WHERE '${{status}}' <> ''"), "");
+    let warnings = shop.plan("--env prod", 3)["ticks"]["warnings"].to_string();
+    assert!(warnings.contains(hint), "{warnings}");
+    shop.write("apps/query.sql", "SELECT '${status}'");
+    let output = shop.run("sql query.sql --env prod");
+    assert!(output.err.contains(hint), "{output:?}");
 }
 
 #[test]

@@ -1,7 +1,5 @@
 //! `weir app preview`. Doc comments of the arguments are the `--help` texts.
 
-use std::io::{Write, stdout};
-use std::ops::ControlFlow;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -13,6 +11,7 @@ use weir_common::problem::ErrorCode;
 use weir_common::settings::TIME_ZONE;
 use weir_expr::Zone;
 use weir_session::executor::Table;
+use weir_session::running::Rows;
 use weir_trial::{SinkTable, Sinks, Style};
 
 use super::sample::{End, sample};
@@ -22,7 +21,7 @@ use crate::args::{JOB_MANAGER_VARIABLE, OutputFormat, ProgramArgs, RowFormat, du
 use crate::client::{configured_addresses, connect};
 use crate::develop::sql::print_rows;
 use crate::output::errors::{message, problem_of, reported};
-use crate::output::terminal::{notice, printable};
+use crate::output::terminal::{notice, print, printable};
 use crate::process::Interrupts;
 use crate::project::Project;
 
@@ -96,30 +95,20 @@ pub async fn run(config: &Config, env: Option<&str>, args: PreviewArgs) -> anyho
     // The dead-letter sink is the last one.
     let has_letters = plan.graph.edges.iter().any(|edge| edge.dead_letters);
     let letters = plan.sinks.last().filter(|_| has_letters);
-    let end = sample(
-        config,
-        plan.graph,
-        args.duration,
-        interrupts.next(),
-        |rows| {
-            if let Some(table) = sinks.table_of(rows.sink as usize)
-                && !is_full(table, wanted)
-            {
-                rows.batches
-                    .iter()
-                    .try_for_each(|batch| table.apply(batch))?;
-            }
-            Ok(if sinks.tables.iter().all(|table| is_full(table, wanted)) {
-                ControlFlow::Break(())
-            } else {
-                ControlFlow::Continue(())
-            })
-        },
-    )
-    .await?;
+    let receive = |rows: Rows| {
+        let table = sinks.table_of(rows.sink as usize);
+        if let Some(table) = table.filter(|table| !is_full(table, wanted)) {
+            rows.batches
+                .iter()
+                .try_for_each(|batch| table.apply(batch))?;
+        }
+        Ok(sinks.tables.iter().all(|table| is_full(table, wanted)))
+    };
+    let stop = interrupts.next();
+    let end = sample(config, plan.graph, args.duration, stop, receive).await?;
     for table in &sinks.tables {
         let is_complete = end == End::InputEnded && table.content.total() <= u64::from(wanted);
-        print(table, wanted as usize, is_complete, args.format)?;
+        print_table(table, wanted as usize, is_complete, args.format)?;
     }
     let lacks_rows = |table: &SinkTable| {
         table.content.total() == 0 && letters.is_none_or(|sink| sink.table != table.name)
@@ -158,7 +147,7 @@ fn is_full(table: &SinkTable, wanted: u32) -> bool {
     table.content.total() > u64::from(limit)
 }
 
-fn print(
+fn print_table(
     table: &SinkTable,
     wanted: usize,
     is_complete: bool,
@@ -167,21 +156,14 @@ fn print(
     if format == OutputFormat::Json {
         let rows = Vec::from_iter(table.json_rows().take(wanted)).join(", ");
         let name = json!(table.name);
-        writeln!(
-            stdout(),
-            r#"{{"table": {name}, "complete": {is_complete}, "rows": [{rows}]}}"#
-        )?;
-        return Ok(());
+        let line = format!(r#"{{"table": {name}, "complete": {is_complete}, "rows": [{rows}]}}"#);
+        return print(line);
     }
     let extent = if is_complete { "complete" } else { "partial" };
-    writeln!(stdout(), "{} ({extent})", printable(&table.name))?;
+    print(format!("{} ({extent})", printable(&table.name)))?;
+    let fields = table.schema.fields().iter();
     let shown = Table {
-        columns: table
-            .schema
-            .fields()
-            .iter()
-            .map(|field| field.name().clone())
-            .collect(),
+        columns: fields.map(|field| field.name().clone()).collect(),
         boolean: None,
         rows: table.content.rows().take(wanted).cloned().collect(),
     };

@@ -1,6 +1,5 @@
 //! Runs a job without side effects on real sources, for a limited time.
 
-use std::ops::ControlFlow;
 use std::time::Duration;
 
 use weir_common::config::Config;
@@ -11,7 +10,6 @@ use weir_session::running::{Event, Rows, RunningQuery};
 use super::start_cluster;
 use crate::app::text::warn;
 use crate::output::errors::of_job;
-use crate::output::row_problems;
 
 /// Why the job has stopped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -21,26 +19,19 @@ pub enum End {
     Stopped,
 }
 
-/// Passes rows to `receive` until it has enough, `duration` has passed or `stop` completes.
+/// Passes rows to `receive` until it returns that it has enough, `duration` has passed or `stop` completes.
 pub async fn sample(
     config: &Config,
     graph: v1::JobGraph,
     duration: Duration,
     stop: impl Future<Output = ()>,
-    receive: impl FnMut(Rows) -> anyhow::Result<ControlFlow<()>>,
+    receive: impl FnMut(Rows) -> anyhow::Result<bool>,
 ) -> anyhow::Result<End> {
     weir_session::preview::check_sources(&graph)?;
-    let (embedded, client) = start_cluster(config, &graph).await?;
-    let meters = embedded.keep_meters();
-    let result = follow(
-        &client,
-        graph,
-        tokio::time::timeout(duration, stop),
-        receive,
-    )
-    .await;
+    let embedded = start_cluster(config, &graph).await?;
+    let stop = tokio::time::timeout(duration, stop);
+    let result = follow(&embedded.client, graph, stop, receive).await;
     embedded.shutdown().await;
-    row_problems::warn(&meters);
     result
 }
 
@@ -48,7 +39,7 @@ async fn follow(
     client: &Cluster,
     graph: v1::JobGraph,
     stop: impl Future,
-    mut receive: impl FnMut(Rows) -> anyhow::Result<ControlFlow<()>>,
+    mut receive: impl FnMut(Rows) -> anyhow::Result<bool>,
 ) -> anyhow::Result<End> {
     let Some(mut running) = RunningQuery::start(client, graph, None, "").await? else {
         return Ok(End::InputEnded);
@@ -62,7 +53,7 @@ async fn follow(
         };
         match event {
             Ok(Some(Event::Rows(rows))) => match receive(rows) {
-                Ok(ControlFlow::Continue(())) => {}
+                Ok(false) => {}
                 other => break other.map(|_| End::EnoughRows),
             },
             Ok(Some(Event::Status(status))) => last_status = Some(status),
@@ -82,19 +73,14 @@ async fn follow(
 
 /// Why rows may be missing.
 fn warnings(status: &v1::GetJobResponse) -> Vec<String> {
-    let contacts = status
-        .activity
-        .iter()
-        .filter_map(|activity| activity.contact.as_ref());
-    let outages = contacts.filter_map(|contact| contact.outage.as_deref());
-    let outages = outages
-        .filter(|outage| !outage.is_empty())
-        .map(|outage| format!("a source is not connected: {outage}"));
+    let mut warnings = Vec::new();
+    for contact in status.activity.iter().flat_map(|subtask| &subtask.contact) {
+        let outage = contact.outage.iter().filter(|outage| !outage.is_empty());
+        warnings.extend(outage.map(|outage| format!("a source is not connected: {outage}")));
+    }
     // Row problems are printed in full.
-    let findings = status
-        .findings
-        .iter()
-        .filter(|finding| finding.kind() != v1::finding::Kind::DroppingData)
-        .map(|finding| finding.cause.clone());
-    outages.chain(findings).collect()
+    let is_other = |finding: &&v1::Finding| finding.kind() != v1::finding::Kind::DroppingData;
+    let findings = status.findings.iter().filter(is_other);
+    warnings.extend(findings.map(|finding| finding.cause.clone()));
+    warnings
 }

@@ -3,7 +3,6 @@
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeSet, HashMap};
 use std::io::{Write, stdout};
-use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -13,10 +12,10 @@ use clap::Args;
 use clap::ValueHint::FilePath;
 use serde_json::json;
 use weir_common::config::Config;
-use weir_common::private_files;
 use weir_connectors::CONNECTORS;
 use weir_dataflow::RowKind;
 use weir_session::preview::Preview;
+use weir_session::running::Rows;
 use weir_taskmanager::{FunctionHost, FunctionOptions};
 use weir_trial::{Case, CaseReport, Outcome, TestFile, Trial, json_lines, junit};
 
@@ -25,6 +24,7 @@ use super::{LocalApplication, LocalPreview, plan_preview, test_files};
 use crate::app::args::Overrides;
 use crate::app::definition::Definition;
 use crate::args::{EnvironmentArg, OutputFormat, check_used, duration};
+use crate::code::files::{temporary_directory, write};
 use crate::output::errors;
 use crate::output::terminal::{notice, printable};
 use crate::project::Project;
@@ -63,9 +63,7 @@ pub async fn run(config: &Config, args: TestArgs) -> anyhow::Result<()> {
     let mut runner = Runner {
         config,
         args: &args,
-        directory: private_files::temporary()
-            .tempdir()
-            .context("cannot create a temporary directory")?,
+        directory: temporary_directory("weir-test-")?,
         reports: Vec::new(),
     };
     let paths = test_files::find(&args.files)?;
@@ -75,23 +73,17 @@ pub async fn run(config: &Config, args: TestArgs) -> anyhow::Result<()> {
     }
     let reports = &runner.reports;
     if let Some(path) = &args.junit {
-        write(path, &junit(reports))?;
+        write(path, junit(reports))?;
     }
     ensure!(
         !reports.is_empty(),
         "no case has a name that matches --case"
     );
     let total = reports.len();
-    let passed = reports
-        .iter()
-        .filter(|report| report.outcome == Outcome::Passed)
-        .count();
-    ensure!(
-        passed == total,
-        "{} of {total} cases failed",
-        total - passed
-    );
-    notice(&format!("{passed} of {total} cases passed."));
+    let has_failed = |report: &&CaseReport| report.outcome != Outcome::Passed;
+    let failed = reports.iter().filter(has_failed).count();
+    ensure!(failed == 0, "{failed} of {total} cases failed");
+    notice(&format!("{total} of {total} cases passed."));
     Ok(())
 }
 
@@ -192,10 +184,8 @@ impl Runner<'_> {
             let recorded = self.record(Preview::of(scan, CONNECTORS)?, path).await;
             recorded.with_context(|| format!("cannot record {}", path.display()))?;
         }
-        let (options, runtime) = (
-            FunctionOptions::new(self.config),
-            tokio::runtime::Handle::current(),
-        );
+        let options = FunctionOptions::new(self.config);
+        let runtime = tokio::runtime::Handle::current();
         let folder = self.directory.path().join("job");
         let python = FunctionHost::new(&plan.graph, &options, &folder, &self.config.s3, &runtime);
         Ok(tokio::task::block_in_place(|| trial.run(&python))?)
@@ -207,39 +197,32 @@ impl Runner<'_> {
         let mut lines: Vec<String> = Vec::new();
         // The number of lines up to the last one that is not the first half of an update.
         let mut complete = 0;
-        sample(
-            self.config,
-            scan.graph,
-            duration,
-            std::future::pending(),
-            |rows| {
-                for batch in &rows.batches {
-                    for (row, line) in json_lines(batch, &sink.schema)?.into_iter().enumerate() {
-                        lines.push(line);
-                        if batch.kind(row) != RowKind::UpdateBefore {
-                            complete = lines.len();
-                        }
-                        if complete >= wanted {
-                            return Ok(ControlFlow::Break(()));
-                        }
+        let receive = |rows: Rows| {
+            for batch in &rows.batches {
+                for (row, line) in json_lines(batch, &sink.schema)?.into_iter().enumerate() {
+                    lines.push(line);
+                    if batch.kind(row) != RowKind::UpdateBefore {
+                        complete = lines.len();
+                    }
+                    if complete >= wanted {
+                        return Ok(true);
                     }
                 }
-                Ok(ControlFlow::Continue(()))
-            },
-        )
-        .await?;
+            }
+            Ok(false)
+        };
+        let never = std::future::pending();
+        sample(self.config, scan.graph, duration, never, receive).await?;
         lines.truncate(complete);
         ensure!(
             !lines.is_empty(),
             "table '{}' delivered no rows; raise --duration, or check where it starts reading",
             sink.table
         );
-        write(path, &lines.concat())?;
+        write(path, lines.concat())?;
         let noun = if complete == 1 { "row" } else { "rows" };
-        notice(&format!(
-            "Recorded {complete} {noun} in {}.",
-            path.display()
-        ));
+        let path = path.display();
+        notice(&format!("Recorded {complete} {noun} in {path}."));
         Ok(())
     }
 
@@ -273,10 +256,4 @@ impl Runner<'_> {
         });
         Ok(())
     }
-}
-
-fn write(path: &Path, content: &str) -> anyhow::Result<()> {
-    let created = path.parent().map_or(Ok(()), std::fs::create_dir_all);
-    let written = created.and_then(|()| std::fs::write(path, content));
-    written.with_context(|| format!("cannot write {}", path.display()))
 }

@@ -29,11 +29,8 @@ fn below(directory: &Path) -> anyhow::Result<Vec<PathBuf>> {
         entry.depth() == 0 || !(name.starts_with('.') || SKIPPED.contains(&&*name))
     };
     let mut files = Vec::new();
-    for entry in WalkDir::new(directory)
-        .sort_by_file_name()
-        .into_iter()
-        .filter_entry(is_searched)
-    {
+    let entries = WalkDir::new(directory).sort_by_file_name().into_iter();
+    for entry in entries.filter_entry(is_searched) {
         let entry = entry.with_context(|| format!("cannot search {}", directory.display()))?;
         if is_test(entry.path()) && !entry.file_type().is_dir() {
             let path = entry.path();

@@ -9,9 +9,9 @@ use weir_proto::v1;
 
 use super::plan::Step;
 use super::report;
-use crate::app::api::{Api, request_id};
+use crate::app::api::{Api, Command, request_id};
 use crate::app::args::WaitArgs;
-use crate::app::wait::{Command, has_succeeded};
+use crate::app::wait::has_succeeded;
 use crate::app::{deploy, tags};
 use crate::args::OutputFormat;
 use crate::output::terminal::notice;
@@ -24,6 +24,8 @@ pub async fn run(
     format: OutputFormat,
     timeout: Option<Duration>,
 ) -> anyhow::Result<()> {
+    let no_wait = false;
+    let wait = WaitArgs { no_wait, timeout };
     let total = steps.iter().filter(|step| step.action.is_change()).count();
     for (number, mut step) in (1..).zip(steps) {
         let fields = report::json(&step);
@@ -34,30 +36,24 @@ pub async fn run(
             continue;
         }
         notice(&format!("[{number}/{total}] {}", report::headline(&step)));
-        let wait = WaitArgs {
-            no_wait: false,
-            timeout,
-        };
-        let mut command = Command::with_api(api.clone(), step.name.clone(), format, wait);
+        let command = api.command(step.name.clone(), format);
         let applied = async {
             let operation = match step.deployment.take() {
                 Some((definition, mut request)) => {
                     (request.dry_run, request.request_id) = (false, request_id());
-                    let api = &mut command.api;
                     let response = deploy::send(api, &definition, &mut request).await?;
                     step.tags.remove_others(api, &step.name).await?;
                     response.operation
                 }
-                None => stop(&mut command, project, step.precondition).await?,
+                None => stop(&command, &wait, project, step.precondition).await?,
             };
-            let operation = command.follow(operation).await?;
+            let operation = command.follow(operation, &wait).await?;
             command.report(operation, fields).await
         };
+        let (done, name) = (number - 1, &command.name);
         applied.await.with_context(|| {
             format!(
-                "{} of {total} changes are applied, and the same command continues with {}",
-                number - 1,
-                step.name
+                "{done} of {total} changes are applied, and the same command continues with {name}"
             )
         })?;
     }
@@ -66,7 +62,8 @@ pub async fn run(
 
 /// The tag comes first, so that the application starts again if it returns to the project.
 async fn stop(
-    command: &mut Command,
+    command: &Command,
+    wait: &WaitArgs,
     project: &str,
     precondition: Option<v1::Precondition>,
 ) -> anyhow::Result<Option<v1::ApplicationOperation>> {
@@ -77,21 +74,15 @@ async fn stop(
         tags::project_of(&summary) == Some(project),
         "{name} no longer belongs to this project"
     );
+    let pruned = format!("{project}{}", tags::PRUNED);
     let request = v1::UpdateMetadataRequest {
         name: name.clone(),
-        set_tags: [(
-            tags::PROJECT.to_owned(),
-            format!("{project}{}", tags::PRUNED),
-        )]
-        .into(),
+        set_tags: [(tags::PROJECT.to_owned(), pruned)].into(),
         precondition: precondition.clone(),
         ..Default::default()
     };
     command.api.update_metadata(request).await?;
-    let spec = current
-        .version
-        .and_then(|version| version.spec)
-        .unwrap_or_default();
+    let spec = current.version.unwrap_or_default().spec.unwrap_or_default();
     if !spec.takes_automatic_snapshots() && summary.status() == v1::ApplicationStatus::Running {
         let request = v1::CreateSnapshotRequest {
             name: name.clone(),
@@ -99,7 +90,7 @@ async fn stop(
             ..Default::default()
         };
         let operation = command.api.create_snapshot(request).await?.operation;
-        let operation = command.follow(operation).await?;
+        let operation = command.follow(operation, wait).await?;
         if !operation.as_ref().is_none_or(has_succeeded) {
             return Ok(operation);
         }

@@ -1,10 +1,11 @@
 //! `weir project init`.
 
-use std::io::{Write, stdout};
 use std::path::Path;
 
-use anyhow::{Context as _, ensure};
+use anyhow::ensure;
 
+use crate::code::files;
+use crate::output::terminal::print;
 use crate::project::{FILE_NAME, default_name};
 
 const FILES: [(&str, &str); 5] = [
@@ -26,20 +27,13 @@ pub fn write(directory: &Path) -> anyhow::Result<()> {
     }
     // Repositories often have directories of the same name, and `--prune` relies on this one.
     let suffix = uuid::Uuid::new_v4().as_fields().1;
-    let project = format!(
-        "{}-{suffix:04x}",
-        default_name(&std::path::absolute(directory)?)
-    );
+    let name = default_name(&std::path::absolute(directory)?);
+    let project = format!("{name}-{suffix:04x}");
     for (name, content) in FILES {
-        let path = directory.join(name);
-        let created = path.parent().map_or(Ok(()), std::fs::create_dir_all);
-        let written =
-            created.and_then(|()| std::fs::write(&path, content.replace("PROJECT", &project)));
-        written.with_context(|| format!("cannot write {}", path.display()))?;
-        writeln!(stdout(), "Created {name}")?;
+        files::write(&directory.join(name), content.replace("PROJECT", &project))?;
+        print(format!("Created {name}"))?;
     }
-    Ok(writeln!(
-        stdout(),
-        "In that directory, run `weir test`. With `weir serve` running, deploy with `weir project apply --env dev`."
-    )?)
+    print(
+        "In that directory, run `weir test`. With `weir serve` running, deploy with `weir project apply --env dev`.",
+    )
 }

@@ -17,7 +17,7 @@ use weir_sql::hosting::has_jvm_function;
 use crate::app::args::Overrides;
 use crate::app::definition::Definition;
 use crate::args::check_used;
-use crate::project::{Project, property_names};
+use crate::project::{Project, property_names, real};
 
 /// By name.
 pub type Members = BTreeMap<String, Member>;
@@ -55,11 +55,20 @@ pub fn add(
     Ok(())
 }
 
-/// The name of a member on the cluster, for one with or without the environment's prefix.
+/// The name of a member on the cluster, for its file, or its name with or without the environment's prefix.
 pub fn find(project: &Project, members: &Members, name: &str) -> anyhow::Result<String> {
-    let mut names = [project.environment.full_name(name), name.to_owned()].into_iter();
-    let found = names.find(|name| members.contains_key(name));
-    found.with_context(|| format!("the project has no valid application '{name}'"))
+    let is_in_file = |member: &&Member| real(&member.definition.path) == real(name.as_ref());
+    let by_name = members.get(&project.environment.full_name(name));
+    let found = (by_name.or(members.get(name))).or_else(|| members.values().find(is_in_file));
+    let advice = suggestion(project, members, name);
+    let found = found.map(|member| member.spec.name.clone());
+    found.with_context(|| format!("the project has no valid application '{name}'{advice}"))
+}
+
+fn suggestion(project: &Project, members: &Members, name: &str) -> String {
+    let prefix = project.environment.full_name("");
+    let known = members.keys().filter_map(|full| full.strip_prefix(&prefix));
+    weir_sql::nearest(name, known).map_or_default(|nearest| format!("; did you mean '{nearest}'?"))
 }
 
 /// Refuses fields for an application that does not exist, and a property of the environment that nothing uses.
@@ -67,7 +76,11 @@ pub fn check_environment(project: &Project, members: &Members) -> anyhow::Result
     let (environment, path) = (&project.environment, project.path.display());
     for name in environment.applications.keys() {
         let exists = members.contains_key(&environment.full_name(name));
-        ensure!(exists, "{path}: the project has no application '{name}'");
+        let advice = suggestion(project, members, name);
+        ensure!(
+            exists,
+            "{path}: the project has no application '{name}'{advice}"
+        );
     }
     let names_of = |fields: &ApplicationFile| property_names(&fields.properties);
     let given = names_of(&environment.fields);

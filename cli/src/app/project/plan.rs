@@ -23,7 +23,7 @@ use crate::app::api::{Api, request_id};
 use crate::app::definition::Definition;
 use crate::app::deploy;
 use crate::app::tags::{self, Tags};
-use crate::output::errors::{message, problem_of};
+use crate::output::errors::{code_of, message};
 use crate::project::{Project, sections};
 
 /// As many as a job manager plans at a time.
@@ -45,13 +45,15 @@ pub enum Action {
     Start,
     /// It has left the project, and keeps running.
     Keep,
+    /// It has left the project, and someone has stopped it.
+    Left,
     #[default]
     None,
 }
 
 impl Action {
     pub fn is_change(self) -> bool {
-        !matches!(self, Self::Refused | Self::Keep | Self::None)
+        !matches!(self, Self::Refused | Self::Keep | Self::Left | Self::None)
     }
 }
 
@@ -116,7 +118,7 @@ impl Planner<'_> {
         let request = v1::ListApplicationsRequest {
             with_target_versions: true,
         };
-        let listed = api.clone().list_applications(request).await?;
+        let listed = api.list_applications(request).await?;
         let by_name = |summary: v1::ApplicationSummary| (summary.name.clone(), summary);
         let mut secrets = members::secrets(project, &members);
         let deployed = listed.target_versions.values();
@@ -141,7 +143,7 @@ impl Planner<'_> {
         Ok(steps)
     }
 
-    /// The applications that have this project's tag, but no file, and are meant to run.
+    /// The applications that have this project's tag, but no file, unless they have been pruned.
     fn leavers(&self, members: &Members) -> anyhow::Result<Vec<Step>> {
         let id = self.project.id();
         let all = self.existing.values();
@@ -157,10 +159,15 @@ impl Planner<'_> {
                 self.project.name
             );
         }
-        let prunes = self.scope.prune;
+        let action =
+            |summary: &v1::ApplicationSummary| match (summary.status(), summary.desired_state()) {
+                (ApplicationStatus::Ready, desired) if desired != Running => Action::Left,
+                _ if self.scope.prune => Action::Stop,
+                _ => Action::Keep,
+            };
         let step = |summary: &v1::ApplicationSummary| Step {
             name: summary.name.clone(),
-            action: if prunes { Action::Stop } else { Action::Keep },
+            action: action(summary),
             precondition: Some(v1::Precondition {
                 version: summary.target_version,
                 created_ms: summary.created_ms,
@@ -168,17 +175,17 @@ impl Planner<'_> {
             }),
             ..Step::default()
         };
-        let is_active = |summary: &&v1::ApplicationSummary| {
-            summary.status() != ApplicationStatus::Ready || summary.desired_state() == Running
+        let is_open = |summary: &&v1::ApplicationSummary| {
+            action(summary) != Action::Left || !tags::was_pruned(summary)
         };
-        Ok(left.into_iter().filter(is_active).map(step).collect())
+        Ok(left.into_iter().filter(is_open).map(step).collect())
     }
 
     /// Fails only if the cluster does, so that an outage is not reported as a refusal.
     async fn step(&self, member: Member) -> anyhow::Result<Step> {
         let mut step = Step::of_file(member.spec.name.clone(), &member.definition.path);
         if let Err(error) = self.check(&member, &mut step).await {
-            let code = problem_of(&error).map(|problem| problem.code);
+            let code = code_of(&error);
             if let Some(ErrorCode::Unreachable | ErrorCode::Unauthenticated) = code {
                 return Err(error);
             }
@@ -196,7 +203,7 @@ impl Planner<'_> {
 
     async fn check(&self, member: &Member, step: &mut Step) -> anyhow::Result<()> {
         let definition = &member.definition;
-        let (mut api, existing) = (self.api.clone(), self.existing.get(&step.name));
+        let (api, existing) = (self.api, self.existing.get(&step.name));
         let owner = existing.map_or("", |summary| &summary.owner);
         ensure!(
             owner.is_empty(),
@@ -214,11 +221,9 @@ impl Planner<'_> {
         }
         // A stop is often an emergency measure, and the next merge must not undo it.
         let starts = existing.is_none_or(|summary| {
-            let tag = summary.tags.get(tags::PROJECT);
-            let was_pruned = tag.is_some_and(|id| id.ends_with(tags::PRUNED));
             let has_failed = last.status() == Status::Failed
                 && matches!(last.kind(), Kind::Create | Kind::Start);
-            was_pruned || has_failed || summary.desired_state() == Running
+            tags::was_pruned(summary) || has_failed || summary.desired_state() == Running
         });
         let is_ready = existing.is_some_and(|summary| summary.status() == ApplicationStatus::Ready);
         let backfill = v1::Backfill {
@@ -235,9 +240,9 @@ impl Planner<'_> {
             expected_version: existing.map_or(0, |summary| summary.target_version),
             backfill: self.scope.backfill.then_some(backfill),
             tags: step.tags.wanted.clone(),
-            ..deploy::with_code(self.config, &api, definition, member.spec.clone()).await?
+            ..deploy::with_code(self.config, api, definition, member.spec.clone()).await?
         };
-        step.response = deploy::send(&mut api, definition, &mut request).await?;
+        step.response = deploy::send(api, definition, &mut request).await?;
         step.action = match step.response.change() {
             Change::Create => Action::Create,
             Change::Update | Change::Unspecified => Action::Update,
@@ -251,7 +256,7 @@ impl Planner<'_> {
         request.skip_connection_checks = self.scope.skip_connection_checks;
         let connects = matches!(step.action, Action::Create | Action::Update) || !request.no_start;
         if connects && member.script.is_some() && !request.skip_connection_checks {
-            step.response = deploy::send(&mut api, definition, &mut request).await?;
+            step.response = deploy::send(api, definition, &mut request).await?;
         }
         if step.action == Action::None {
             step.response.warnings.clear();
@@ -293,7 +298,7 @@ impl Planner<'_> {
                 name,
                 version: old.number,
             };
-            deployed = self.api.clone().get_code(request).await?.sql;
+            deployed = self.api.get_code(request).await?.sql;
         }
         let ((old_shared, old_own), (new_shared, new_own)) =
             (sections(&deployed), sections(script));

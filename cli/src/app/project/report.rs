@@ -8,7 +8,8 @@ use weir_planning::changes;
 use weir_proto::v1::deploy_application_response::Change;
 
 use super::plan::{Action, Step};
-use crate::app::backfill::plan_or_hint;
+use crate::app::backfill;
+use crate::app::text::lost_state;
 use crate::output::terminal::printable;
 use crate::output::verdict;
 
@@ -24,6 +25,7 @@ fn words(action: Action) -> (&'static str, &'static str) {
         Action::Configure => ("configure", "update without a restart"),
         Action::Start => ("start", "start"),
         Action::Keep => ("keep", "has left the project; --prune would stop it"),
+        Action::Left => ("keep", "has left the project, and is stopped"),
         Action::None => ("none", "unchanged"),
     }
 }
@@ -54,7 +56,10 @@ pub fn json(step: &Step) -> Value {
 
 pub fn text(project: &str, steps: &[Step]) -> String {
     let mut text = String::new();
-    for (step, details) in with_details(steps) {
+    // A terminal shows the end of a long plan.
+    let mut shown = with_details(steps);
+    shown.sort_by_key(|(step, _)| step.action == Action::Refused);
+    for (step, details) in shown {
         text += &format!("{}\n", headline(step));
         text.extend(details.lines().map(|line| format!("  {line}\n")));
         text.push('\n');
@@ -72,7 +77,8 @@ pub fn markdown(project: &str, steps: &[Step]) -> String {
     let (mut table, mut sections) = (String::new(), String::new());
     for (step, details) in with_details(steps) {
         let (name, action) = (code(&step.name), words(step.action).1);
-        let verdict = json(step)["verdict"]
+        let fields = json(step);
+        let verdict = fields["verdict"]
             .as_str()
             .unwrap_or_default()
             .replace('-', " ");
@@ -94,16 +100,13 @@ fn summary(steps: &[Step]) -> String {
     let counts = groups.map(|group| match (group.len(), group[0].action) {
         (count, Action::Refused | Action::None) => format!("{count} {}", words(group[0].action).1),
         (count, Action::Wait) => format!("{count} in progress"),
+        (count, Action::Left) => format!("{count} stopped and no longer in the project"),
         (count, Action::Keep) => format!("{count} no longer in the project"),
         (count, Action::Configure) => format!("{count} to update without a restart"),
         (count, action) => format!("{count} to {}", words(action).0),
     });
-    let counts = Vec::from_iter(counts).join(", ");
-    if counts.is_empty() {
-        "no applications".to_owned()
-    } else {
-        counts
-    }
+    let counts = counts.reduce(|before, count| format!("{before}, {count}"));
+    counts.unwrap_or_else(|| "no applications".to_owned())
 }
 
 /// The steps that are worth showing, each with its lines. The diff of a shared definition appears once.
@@ -127,40 +130,17 @@ fn with_details(steps: &[Step]) -> Vec<(&Step, String)> {
         }
         lines.extend(step.sql.iter().map(|diff| hunks("Script", diff)));
         lines.extend(response.verdict.iter().map(verdict::sentence));
-        lines.extend(plan_or_hint(
-            response.verdict.as_ref(),
-            response.backfill.as_ref(),
-            "apply",
-        ));
+        lines.extend(backfill::of_deployment(response, "apply"));
         if response.change() == Change::Update && response.backfill.is_none() {
-            let lost = response
-                .effects
-                .iter()
-                .filter(|effect| effect.action != "keep");
-            lines.extend(lost.map(|effect| {
-                format!(
-                    "State of {}: {} ({})",
-                    effect.operator, effect.action, effect.reason
-                )
-            }));
+            lines.extend(lost_state(response).map(|line| format!("State of {line}")));
         }
-        lines.extend(
-            response
-                .warnings
-                .iter()
-                .map(|text| format!("Warning: {text}")),
-        );
-        lines.extend(
-            step.refusal
-                .iter()
-                .map(|text| format!("Verdict: refused: {text}")),
-        );
+        let (warnings, refusal) = (response.warnings.iter(), step.refusal.iter());
+        lines.extend(warnings.map(|text| format!("Warning: {text}")));
+        lines.extend(refusal.map(|text| format!("Verdict: refused: {text}")));
         lines.retain(|line| !line.is_empty());
         if step.action != Action::None || !lines.is_empty() {
-            all.push((
-                step,
-                lines.iter().map(|line| printable(line) + "\n").collect(),
-            ));
+            let details = lines.iter().map(|line| printable(line) + "\n");
+            all.push((step, details.collect()));
         }
     }
     all
@@ -206,5 +186,19 @@ mod tests {
             text("p", &steps),
             "a: update\n  Shared table t:\n  +x\n\nb: update\n  Shared table t: as for a\n\nPlan for p: 2 to update, 1 unchanged.\n"
         );
+    }
+
+    #[test]
+    fn refusals_end_the_text() {
+        let step = |name: &str, action| Step {
+            name: name.to_owned(),
+            action,
+            ..Step::default()
+        };
+        let text = text(
+            "p",
+            &[step("a", Action::Refused), step("b", Action::Create)],
+        );
+        assert!(text.starts_with("b: create\n\na: refused\n"), "{text}");
     }
 }

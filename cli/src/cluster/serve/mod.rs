@@ -3,20 +3,16 @@
 pub mod addresses;
 mod data_directory;
 
-use std::io::Write;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use anyhow::ensure;
 use clap::{Args, ValueHint};
 use weir_common::config::{Config, JobManagerConfig, ProvisionerBackend};
-use weir_connectors::CONNECTORS;
-use weir_jobmanager::JobManager;
 
-use crate::cluster::backend::{ConfiguredBackend, local};
-use crate::cluster::gateway;
+use crate::cluster::backend::local;
+use crate::cluster::roles;
 use crate::process::Interrupts;
-use crate::process::metrics_http::{self, Metrics, Readiness};
 use addresses::Addresses;
 use data_directory::DataDirectory;
 
@@ -45,7 +41,7 @@ pub fn defaults() -> Config {
 
 /// Runs until SIGTERM or Ctrl-C.
 pub async fn run(mut config: Config, args: ServeArgs) -> anyhow::Result<()> {
-    let mut interrupts = Interrupts::catch()?;
+    let interrupts = Interrupts::catch()?;
     ensure!(
         config.jobmanager.peers.len() <= 1,
         "`weir serve` runs a single job manager, but jobmanager.peers lists several; remove the \
@@ -61,31 +57,16 @@ pub async fn run(mut config: Config, args: ServeArgs) -> anyhow::Result<()> {
     let directory = DataDirectory::open(args.data_dir.as_deref()).await?;
     directory.configure(&mut config)?;
     weir_access::ensure_cluster_token(&mut config, directory.path())?;
-    let own_metrics_port = (config.metrics_address).filter(|address| *address != addresses.http);
+    config
+        .metrics_address
+        .take_if(|address| *address == addresses.http);
     let (socket, addresses) = addresses.listen().await?;
     let listener = weir_gateway::Listener::new(&config, socket)?;
     let banner = banner(&config, directory.path(), addresses.grpc, &listener.url());
     config.jobmanager.bind = addresses.grpc;
     config.jobmanager.peers.clear();
 
-    let metrics = Metrics::install()?;
-    let backend = ConfiguredBackend::open(&mut config).await?;
-    let served = async {
-        let readiness = Readiness::default();
-        let routes = metrics.routes(readiness.clone(), backend.children.clone());
-        if let Some(address) = own_metrics_port {
-            metrics_http::serve_routes(address, routes.clone()).await?;
-        }
-        let handle = JobManager::start_with(config, CONNECTORS, backend.backend.clone()).await?;
-        readiness.follow(handle.readiness());
-        // A closed standard output is no reason to stop the service.
-        let _ = write!(std::io::stdout(), "{banner}");
-        gateway::run(handle, listener, routes, &mut interrupts).await
-    }
-    .await;
-    // After the job manager, which would otherwise record the loss of every job.
-    backend.shutdown().await;
-    served
+    roles::job_manager(config, Some(listener), &banner, interrupts).await
 }
 
 fn banner(config: &Config, directory: &Path, grpc: SocketAddr, url: &str) -> String {

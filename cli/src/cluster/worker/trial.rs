@@ -42,29 +42,21 @@ fn compare(
     new: v1::JobGraph,
     comparison: v1::PlannedComparison,
 ) -> anyhow::Result<v1::ApplicationDiff> {
-    let (options, runtime) = (
-        FunctionOptions::new(config),
-        tokio::runtime::Handle::current(),
-    );
+    let options = FunctionOptions::new(config);
+    let runtime = tokio::runtime::Handle::current();
     let now_ms = Clock::System.now_ms();
     let run = |graph: v1::JobGraph, version: Version, folder: &str| -> anyhow::Result<_> {
         weir_trial::check_names(&graph)?;
         let plan = Preview::of(graph, CONNECTORS)?;
         let folder = config.taskmanager.data_dir.join(folder);
         let functions = FunctionHost::new(&plan.graph, &options, &folder, &config.s3, &runtime);
+        let samples = &comparison.samples;
         Ok(weir_trial::results(
-            &plan,
-            version,
-            &comparison.samples,
-            now_ms,
-            &functions,
+            &plan, version, samples, now_ms, &functions,
         ))
     };
-    let previous = run(
-        comparison.previous.clone().unwrap_or_default(),
-        Version::Previous,
-        "previous",
-    )?;
+    let previous = comparison.previous.clone().unwrap_or_default();
+    let previous = run(previous, Version::Previous, "previous")?;
     let mut diff = v1::ApplicationDiff::default();
     match (previous, run(new, Version::New, "job")?) {
         (Ok(previous), Ok(new)) => {

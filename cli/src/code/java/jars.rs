@@ -43,9 +43,8 @@ impl Jars {
         }
         check_jar(&build.path)?;
         let name = build.path.file_name().unwrap_or_default().to_string_lossy();
-        let copy = self
-            .files
-            .add_content(&name, &std::fs::read(&build.path)?)?;
+        let content = std::fs::read(&build.path)?;
+        let copy = self.files.add_content(&name, &content)?;
         self.copies.insert(build, copy.clone());
         Ok(copy)
     }
@@ -53,9 +52,8 @@ impl Jars {
     /// The URL of a directory in which a local job finds the jars.
     pub fn location(&mut self, jars: &[v1::Artifact]) -> anyhow::Result<String> {
         let links = self.links.take().map_or_else(tempfile::tempdir, Ok);
-        let links = self
-            .links
-            .insert(links.context("cannot create a temporary directory")?);
+        let links = links.context("cannot create a temporary directory")?;
+        let links = self.links.insert(links);
         for jar in jars {
             self.files.link(jar, links.path())?;
         }

@@ -4,10 +4,11 @@ mod jars;
 mod remote;
 
 use std::collections::HashMap;
-use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::path::PathBuf;
+use std::sync::Arc;
 
 use anyhow::Context;
+use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use weir_common::config::Config;
 use weir_common::problem::{ErrorCode, Problem};
@@ -20,7 +21,7 @@ use weir_taskmanager::java::Inspector;
 
 use crate::code::files::Files;
 use crate::code::flink::TerminalProgress;
-use crate::output::errors::{Interrupted, problem_of};
+use crate::output::errors::problem_of;
 use crate::output::terminal::notice;
 use crate::process::Interrupts;
 use jars::Jars;
@@ -69,17 +70,13 @@ impl Resolver {
     }
 
     /// See [`locate`].
-    pub fn beside(self, scripts: &[impl AsRef<Path>]) -> Self {
-        let scripts = scripts
-            .iter()
-            .map(|script| script.as_ref().to_owned())
-            .collect();
+    pub fn beside(self, scripts: Vec<PathBuf>) -> Self {
         Self { scripts, ..self }
     }
 
     /// These files do not change, and are used in place.
     pub fn with_files(self, files: Files) -> Self {
-        lock(&self.jars).files = files;
+        self.jars.lock().files = files;
         self
     }
 
@@ -96,7 +93,7 @@ impl Resolver {
 
     /// Chooses the task managers that answer on a cluster.
     pub fn set_profile(&self, profile: &str) {
-        let previous = std::mem::replace(&mut *lock(&self.profile), profile.to_owned());
+        let previous = std::mem::replace(&mut *self.profile.lock(), profile.to_owned());
         if previous != profile {
             self.refresh();
         }
@@ -104,7 +101,7 @@ impl Resolver {
 
     /// From now on, trusts only the answers that depend on nothing but the jars.
     pub fn refresh(&self) {
-        for known in lock(&self.answers).values_mut() {
+        for known in self.answers.lock().values_mut() {
             known.is_current = matches!(known.answer.result, Some(Answer::Signature(_)));
         }
     }
@@ -113,7 +110,7 @@ impl Resolver {
     pub async fn provide(&self, environment: &mut v1::JavaEnvironment) -> anyhow::Result<()> {
         match &self.jvm {
             Jvm::Remote(remote) => remote.upload(&self.files(), &environment.jars).await?,
-            Jvm::Local(_) => environment.location = lock(&self.jars).location(&environment.jars)?,
+            Jvm::Local(_) => environment.location = self.jars.lock().location(&environment.jars)?,
         }
         Ok(())
     }
@@ -131,10 +128,8 @@ impl Resolver {
             let Ok(artifact) = self.load(&jar.path) else {
                 continue;
             };
-            match remote
-                .upload(&self.files(), std::slice::from_ref(&artifact))
-                .await
-            {
+            let jars = std::slice::from_ref(&artifact);
+            match remote.upload(&self.files(), jars).await {
                 Ok(()) => bundle.jars.extend([(jar.path.clone(), artifact)]),
                 Err(error) => notice(&format!("warning: {error:#}")),
             }
@@ -144,16 +139,16 @@ impl Resolver {
     }
 
     fn files(&self) -> Files {
-        lock(&self.jars).files.clone()
+        self.jars.lock().files.clone()
     }
 
     fn load(&self, written: &str) -> anyhow::Result<v1::Artifact> {
-        let loaded = locate(written, &self.scripts).and_then(|path| lock(&self.jars).load(path));
+        let loaded = locate(written, &self.scripts).and_then(|path| self.jars.lock().load(path));
         loaded.with_context(|| format!("cannot load the jar '{written}'"))
     }
 
     fn known(&self, question: &v1::JavaQuestion) -> Option<Known> {
-        lock(&self.answers).get(&question_key(question)).cloned()
+        self.answers.lock().get(&question_key(question)).cloned()
     }
 
     async fn ask_jvm(&self, mut question: v1::JavaQuestion) -> anyhow::Result<v1::JavaAnswer> {
@@ -164,15 +159,11 @@ impl Resolver {
         let files = self.files();
         match &self.jvm {
             Jvm::Remote(remote) => {
-                let profile = lock(&self.profile).clone();
+                let profile = self.profile.lock().clone();
                 remote.ask(question, &files, profile).await
             }
             Jvm::Local(inspector) => {
-                let paths = environment
-                    .jars
-                    .iter()
-                    .map(|jar| files.path(jar).map(Path::to_owned));
-                let paths = paths.collect::<anyhow::Result<Vec<_>>>()?;
+                let paths = files.paths(&environment.jars)?;
                 let inspector = Arc::clone(inspector);
                 Ok(tokio::task::spawn_blocking(move || inspector.ask(&question, &paths)).await??)
             }
@@ -186,11 +177,8 @@ impl Resolver {
         if !self.is_interruptible {
             return work.await;
         }
-        let mut interrupts = Interrupts::catch()?;
-        tokio::select! {
-            done = work => done,
-            () = interrupts.next() => Err(Interrupted("interrupted while waiting for a JVM").into()),
-        }
+        let message = "interrupted while waiting for a JVM";
+        Interrupts::catch()?.guard(message, work).await?
     }
 }
 
@@ -211,7 +199,7 @@ impl JavaResolver for Resolver {
             // A missing table may exist once an earlier job of the script has run.
             is_current: !matches!(answer.result, Some(Answer::Mistake(_))),
         };
-        lock(&self.answers).insert(question_key(question), known);
+        self.answers.lock().insert(question_key(question), known);
         Ok(answer)
     }
 }
@@ -242,8 +230,4 @@ impl JavaResolver for Recollection {
 fn sql_error(error: &anyhow::Error) -> SqlError {
     let code = problem_of(error).map_or(ErrorCode::SqlInvalid, |problem| problem.code);
     SqlError::new(format!("{error:#}")).with_code(code)
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,15 +1,14 @@
 //! Asks a cluster about Java code, because it has the secrets, the network and the installed connectors.
 
 use std::collections::HashMap;
-use std::sync::Mutex;
 use std::time::{Duration, SystemTime};
 
 use anyhow::Context;
+use parking_lot::Mutex;
 use weir_common::problem::Problem;
 use weir_proto::v1;
 use weir_session::Cluster;
 
-use super::lock;
 use crate::code::files::{Files, upload};
 
 /// The cluster keeps an upload for longer than this.
@@ -32,12 +31,12 @@ impl Remote {
 
     pub async fn upload(&self, files: &Files, jars: &[v1::Artifact]) -> anyhow::Result<()> {
         for jar in jars {
-            let age = lock(&self.uploaded)
-                .get(&jar.sha256)
-                .and_then(|time| time.elapsed().ok());
+            let time = self.uploaded.lock().get(&jar.sha256).copied();
+            let age = time.and_then(|time| time.elapsed().ok());
             if age.is_none_or(|age| age > UPLOAD_LIFETIME) {
                 upload(&self.cluster.client, files, jar).await?;
-                lock(&self.uploaded).insert(jar.sha256.clone(), SystemTime::now());
+                let now = SystemTime::now();
+                self.uploaded.lock().insert(jar.sha256.clone(), now);
             }
         }
         Ok(())

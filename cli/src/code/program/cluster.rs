@@ -2,7 +2,6 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
-use std::io::{Write, stdout};
 
 use anyhow::{Context, bail};
 use serde_json::json;
@@ -13,21 +12,14 @@ use weir_proto::jvm::{JobDescription, ProgramReply};
 use weir_proto::v1;
 
 use super::engine::{self, Engine, HOSTED_STATE, hosting_warning};
+use super::graph;
 use super::launch::{Launched, artifacts};
 use super::watch::{Job, Watcher, failure_report};
 use crate::args::OutputFormat;
-use crate::client::embedded::EmbeddedCluster;
 use crate::client::jobs::absolute;
 use crate::code::files::upload;
 use crate::output::errors::asks_for_hosting;
 use crate::output::terminal::notice;
-
-/// The cluster that a program's jobs run on.
-pub struct Target<'a> {
-    pub client: weir_session::Cluster,
-    /// Set if the cluster is in this process.
-    pub embedded: Option<&'a EmbeddedCluster>,
-}
 
 #[derive(Debug, Clone, Default)]
 pub struct RunOptions {
@@ -36,6 +28,8 @@ pub struct RunOptions {
     pub name: Option<String>,
     pub request_id: Option<String>,
     pub claim_mode: v1::ClaimMode,
+    /// Set if the cluster is in this process.
+    pub local_slots: Option<u32>,
     /// `execute()` and the command wait for the jobs. Always so on the embedded cluster.
     pub wait: bool,
     /// Ctrl-C leaves the jobs on a remote cluster running.
@@ -52,7 +46,6 @@ pub struct Cluster<'a> {
     pub options: &'a RunOptions,
     pub local: bool,
     pub jobs: Watcher,
-    local_slots: Option<u32>,
     submissions: Cell<u32>,
     uploaded: RefCell<BTreeSet<String>>,
     native_jobs: RefCell<BTreeSet<String>>,
@@ -63,17 +56,15 @@ impl<'a> Cluster<'a> {
     pub fn new(
         config: &'a Config,
         program: &'a Launched,
-        target: Target<'_>,
+        client: weir_session::Cluster,
         options: &'a RunOptions,
     ) -> Self {
-        let local = target.embedded.is_some();
         Self {
             config,
             program,
             options,
-            local,
-            jobs: Watcher::new(target.client, options.quiet),
-            local_slots: target.embedded.map(EmbeddedCluster::slots),
+            local: options.local_slots.is_some(),
+            jobs: Watcher::new(client, options.quiet),
             submissions: Cell::new(0),
             uploaded: RefCell::default(),
             native_jobs: RefCell::default(),
@@ -96,7 +87,7 @@ impl<'a> Cluster<'a> {
                 reply.results = vec![answer.map_err(Problem::from)?.into_inner().response];
             }
             Request::Locate(path) => {
-                reply.path = absolute(Some(path))?;
+                reply.path = absolute(Some(&path))?;
                 // The path may be readable only on the cluster, which reports a wrong one.
                 let found = weir_snapshot::flink::checkpoint_id(&reply.path, &self.config.s3).await;
                 reply.written_by_flink = matches!(found, Ok(Some(_)));
@@ -111,13 +102,12 @@ impl<'a> Cluster<'a> {
                 client.cancel(&job_id).await?;
             }
             Request::Savepoint(request) => {
-                let directory = absolute(Some(request.directory).filter(|path| !path.is_empty()))?;
+                let directory = Some(&*request.directory).filter(|path| !path.is_empty());
+                let (id, directory) = (request.job_id, absolute(directory)?);
                 reply.path = if request.stop {
-                    client
-                        .stop(request.job_id, directory, request.drain)
-                        .await?
+                    client.stop(id, directory, request.drain).await?
                 } else {
-                    client.savepoint(request.job_id, directory).await?
+                    client.savepoint(id, directory).await?
                 };
             }
             Request::Launch(_) | Request::Returned(_) | Request::Failed(_) | Request::Exit(_) => {
@@ -136,13 +126,12 @@ impl<'a> Cluster<'a> {
                     return Ok(id);
                 }
                 // The savepoint may be readable only on the cluster.
-                Err(error) if asks_for_hosting(&error) => self.warn(hosting_warning(HOSTED_STATE)),
+                Err(error) if asks_for_hosting(&error) => {
+                    self.warn([hosting_warning(HOSTED_STATE)])
+                }
                 Err(error) => return Err(error),
             },
-            Engine::Hosted {
-                warning: Some(warning),
-            } => self.warn(warning),
-            Engine::Hosted { warning: None } => {}
+            Engine::Hosted { warning } => self.warn(warning),
         }
         let graph = self.program.graph(job, self.local).await?;
         self.submit_graph(job, graph, &request_id).await
@@ -155,7 +144,7 @@ impl<'a> Cluster<'a> {
         request_id: &str,
     ) -> anyhow::Result<String> {
         let needed = graph.widest_parallelism().unwrap_or(0);
-        if let Some(slots) = self.local_slots.filter(|slots| *slots < needed) {
+        if let Some(slots) = self.options.local_slots.filter(|slots| *slots < needed) {
             bail!(
                 "the job has parallelism {needed}, but the embedded cluster has {slots} slots; \
                  pass --parallelism {needed}"
@@ -163,10 +152,7 @@ impl<'a> Cluster<'a> {
         }
         self.provide_artifacts(&mut graph).await?;
         let resume_directory = crate::client::resume::directory(&graph, "").filter(|_| self.local);
-        let restore = job
-            .restore
-            .as_ref()
-            .filter(|it| it.flink_checkpoint_id.is_none());
+        let restore = graph::own_restore(job);
         let request = v1::SubmitJobRequest {
             request_id: request_id.to_owned(),
             program: Some(v1::submit_job_request::Program::Graph(graph)),
@@ -177,40 +163,32 @@ impl<'a> Cluster<'a> {
             ..Default::default()
         };
         let answer = self.jobs.client.submit(request).await?;
-        let id = answer
-            .job_ids
-            .into_iter()
-            .next()
-            .context("the job manager returned no job ID")?;
+        let id = answer.job_ids.into_iter().next();
+        let id = id.context("the job manager returned no job ID")?;
         let name = self.options.name.as_ref().unwrap_or(&job.name);
         self.jobs.add(Job::new(&id, name, resume_directory));
-        answer
-            .warnings
-            .into_iter()
-            .for_each(|warning| self.warn(warning));
-        if let Some(flag) = self
-            .options
-            .parallelism
-            .filter(|flag| *flag != job.parallelism)
-        {
-            self.warn(format!(
-                "the job runs with parallelism {}, because the program or a setting overrides \
-                 --parallelism {flag}",
-                job.parallelism
-            ));
-        }
+        self.warn(answer.warnings);
+        let actual = job.parallelism;
+        let overridden = self.options.parallelism.filter(|flag| *flag != actual);
+        self.warn(overridden.map(|flag| {
+            format!(
+                "the job runs with parallelism {actual}, because the program or a setting overrides \
+                 --parallelism {flag}"
+            )
+}));
         match self.options.print_ids {
-            Some(OutputFormat::Text) => writeln!(stdout(), "{id}")?,
-            Some(OutputFormat::Json) => writeln!(stdout(), "{}", json!({"job_id": id}))?,
+            Some(format) => format.print(&id, json!({"job_id": id}))?,
             None if self.options.quiet || self.local => {}
             None => notice(&format!("Submitted job {id} ({name}).")),
         }
         Ok(id)
     }
 
-    fn warn(&self, warning: String) {
-        if !self.options.quiet && self.warned.borrow_mut().insert(warning.clone()) {
-            notice(&format!("warning: {warning}"));
+    fn warn(&self, warnings: impl IntoIterator<Item = String>) {
+        for warning in warnings.into_iter().filter(|_| !self.options.quiet) {
+            if self.warned.borrow_mut().insert(warning.clone()) {
+                notice(&format!("warning: {warning}"));
+            }
         }
     }
 
@@ -268,10 +246,8 @@ impl<'a> Cluster<'a> {
             Ok(answer) => Ok(answer.into_inner().accumulators),
             // The job has finished all the same, and most programs read no accumulators.
             Err(status) if status.code() == tonic::Code::NotFound => {
-                self.warn(format!(
-                    "the job's accumulators are lost: {}",
-                    status.message()
-                ));
+                let reason = status.message();
+                self.warn([format!("the job's accumulators are lost: {reason}")]);
                 Ok(Vec::new())
             }
             Err(status) => Err(Problem::from(status).into()),

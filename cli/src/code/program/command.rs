@@ -1,11 +1,11 @@
 //! `weir job run` for a Flink program.
 
-use anyhow::Context;
 use weir_common::config::Config;
 use weir_common::settings::RESTORE_PATH;
+use weir_session::Cluster;
 
 use super::settings;
-use super::{LocalProgram, RunOptions, Target, load, run};
+use super::{LocalProgram, RunOptions, load, run};
 use crate::args::{OutputFormat, RunCommand, key_values};
 use crate::client::connect;
 use crate::client::embedded::EmbeddedCluster;
@@ -33,15 +33,14 @@ pub async fn run_loaded(
     mut local: LocalProgram,
 ) -> anyhow::Result<()> {
     if let Some(path) = &command.from_savepoint {
-        local
-            .program
-            .settings
-            .insert(RESTORE_PATH.key.to_owned(), path.clone());
+        let settings = &mut local.program.settings;
+        settings.insert(RESTORE_PATH.key.to_owned(), path.clone());
     }
     local.program.allow_non_restored_state = command.allow_non_restored_state;
     let wait = command.wait || command.local;
     let format = command.cluster.format;
-    let options = RunOptions {
+    let mut options = RunOptions {
+        local_slots: None,
         claim_mode: command.claim_mode(),
         parallelism: command.parallelism,
         name: command.name,
@@ -54,27 +53,15 @@ pub async fn run_loaded(
     let mut interrupts = Interrupts::catch()?;
     if !command.local {
         let client = connect(config, &command.cluster.jobmanager)?;
-        let target = Target {
-            client,
-            embedded: None,
-        };
-        return run(config, local, target, options, &mut interrupts).await;
+        return run(config, local, client, options, &mut interrupts).await;
     }
     let mut config = config.clone();
-    config.local_paths.allowed = None;
-    config.tls = None;
-    config.auth = Default::default();
-    let slots = LOCAL_SLOTS
-        .max(config.taskmanager.slots)
-        .max(options.parallelism.unwrap_or(1));
-    let embedded = EmbeddedCluster::start(&config, slots).await;
-    let embedded = embedded.context("cannot start the embedded cluster")?;
-    let client = connect(&config, &[embedded.address()])?;
-    let target = Target {
-        client,
-        embedded: Some(&embedded),
-    };
-    let result = run(&config, local, target, options, &mut interrupts).await;
+    let slots = LOCAL_SLOTS.max(config.taskmanager.slots);
+    let slots = slots.max(options.parallelism.unwrap_or(1));
+    let embedded = EmbeddedCluster::start(&mut config, slots).await?;
+    options.local_slots = Some(embedded.slots);
+    let client = Cluster::new(embedded.client.client.clone());
+    let result = run(&config, local, client, options, &mut interrupts).await;
     embedded.shutdown().await;
     result
 }

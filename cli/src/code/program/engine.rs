@@ -1,15 +1,14 @@
 //! Chooses between Weir's and Flink's operators for a program's job, and tells the user why.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{anyhow, bail};
 use weir_common::settings::PLANNER;
 use weir_proto::jvm::{Explanation, JobDescription, ProgramReply};
 use weir_proto::v1;
-use weir_sql::SqlError;
-use weir_sql::java::JavaResolver;
+use weir_session::Offline;
 
+use super::graph;
 use super::launch::Launched;
 use super::table::TablePlanner;
 use crate::code::java::Resolver;
@@ -36,14 +35,10 @@ pub async fn choose(
         return Ok(Engine::Hosted { warning: None });
     };
     if !table.requested {
-        return Ok(Engine::Hosted {
-            warning: advice(program, job).await,
-        });
+        let warning = advice(program, job).await;
+        return Ok(Engine::Hosted { warning });
     }
-    let migrates = job
-        .restore
-        .as_ref()
-        .is_some_and(|restore| restore.flink_checkpoint_id.is_some());
+    let migrates = job.restore.is_some() && graph::own_restore(job).is_none();
     let planned = if migrates || program.native.has_hosted_state {
         Err(anyhow!(HOSTED_STATE))
     } else {
@@ -85,7 +80,7 @@ pub async fn explain(program: &Launched, request: Explanation) -> ProgramReply {
 
 /// For a job that has not asked for Weir's planner, but qualifies.
 async fn advice(program: &Launched, job: &JobDescription) -> Option<String> {
-    let java = Arc::new(NoJvm::default());
+    let java = Arc::new(Offline::default());
     let quick = planner(program, job, false).map(|planner| TablePlanner {
         java: java.clone(),
         python: None,
@@ -94,7 +89,7 @@ async fn advice(program: &Launched, job: &JobDescription) -> Option<String> {
     let verdict = match plan(quick, TablePlanner::graph).await {
         Ok(graph) if graph.python.is_some() => "may qualify",
         Ok(_) => "qualifies",
-        Err(_) if java.was_needed.load(Ordering::Relaxed) => "may qualify",
+        Err(_) if java.take_missed() => "may qualify",
         Err(_) => return None,
     };
     Some(format!(
@@ -123,27 +118,4 @@ async fn plan<T: Send + 'static>(
 ) -> anyhow::Result<T> {
     let planner = planner?;
     tokio::task::spawn_blocking(move || weir_sql::with_large_stack(|| work(&planner))).await??
-}
-
-/// Stops the planner where it would need a JVM.
-#[derive(Debug, Default)]
-pub struct NoJvm {
-    was_needed: AtomicBool,
-}
-
-impl NoJvm {
-    fn refuse<T>(&self) -> weir_sql::Result<T> {
-        self.was_needed.store(true, Ordering::Relaxed);
-        Err(SqlError::new("the job needs Java"))
-    }
-}
-
-impl JavaResolver for NoJvm {
-    fn jar(&self, _: &str) -> weir_sql::Result<v1::Artifact> {
-        self.refuse()
-    }
-
-    fn ask(&self, _: &v1::JavaQuestion) -> weir_sql::Result<v1::JavaAnswer> {
-        self.refuse()
-    }
 }

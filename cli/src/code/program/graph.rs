@@ -5,7 +5,7 @@ use weir_common::settings::{
     CHECKPOINT_INTERVAL, FIXED_DELAY_ATTEMPTS, IGNORE_UNCLAIMED_STATE, PARALLELISM,
     RESTART_STRATEGY, RESTORE_PATH,
 };
-use weir_proto::jvm::{JobDescription, PlannedOperator, PlannedVertex};
+use weir_proto::jvm::{JobDescription, PlannedOperator, PlannedVertex, Restore};
 use weir_proto::v1::{self, Partitioning};
 use weir_sql::SessionOptions;
 
@@ -80,16 +80,10 @@ pub fn options(
     if job.parallelism > 0 {
         options.set(PARALLELISM.key, &job.parallelism.to_string())?;
     }
-    if let Some(restore) = job
-        .restore
-        .as_ref()
-        .filter(|it| it.flink_checkpoint_id.is_none())
-    {
+    if let Some(restore) = own_restore(job) {
         options.set(RESTORE_PATH.key, &restore.path)?;
-        options.set(
-            IGNORE_UNCLAIMED_STATE.key,
-            &restore.allow_non_restored_state.to_string(),
-        )?;
+        let is_allowed = restore.allow_non_restored_state.to_string();
+        options.set(IGNORE_UNCLAIMED_STATE.key, &is_allowed)?;
     }
     // collect() shows a row only after the next checkpoint.
     if job.default_interval && job.collects && !job.batch {
@@ -107,21 +101,23 @@ pub fn options(
     Ok(options)
 }
 
+/// The snapshot that the job starts from, unless Flink wrote it.
+pub fn own_restore(job: &JobDescription) -> Option<&Restore> {
+    job.restore
+        .as_ref()
+        .filter(|restore| restore.flink_checkpoint_id.is_none())
+}
+
 /// Flink's rule, for the vertices without a maximum of their own. If there are none, the largest maximum.
 fn default_max_parallelism(vertices: &[PlannedVertex]) -> u32 {
     let without = vertices.iter().filter(|vertex| vertex.max_parallelism == 0);
-    match without
-        .map(|vertex| vertex.parallelism.min(MAX_KEY_GROUPS))
-        .max()
-    {
+    let widths = without.map(|vertex| vertex.parallelism.min(MAX_KEY_GROUPS));
+    let maxima = vertices.iter().map(|vertex| vertex.max_parallelism);
+    match widths.max() {
         Some(parallelism) => (parallelism + parallelism / 2)
             .next_power_of_two()
             .clamp(DEFAULT_KEY_GROUPS, MAX_KEY_GROUPS),
-        None => vertices
-            .iter()
-            .map(|vertex| vertex.max_parallelism)
-            .max()
-            .unwrap_or(1),
+        None => maxima.max().unwrap_or(1),
     }
 }
 

@@ -1,11 +1,11 @@
 //! A program whose `main()` is running, with the files that its jobs need.
 
 use std::cell::RefCell;
+use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use weir_common::config::Config;
-use weir_common::private_files;
 use weir_flink::{Line, LineChoice, Package};
 use weir_jvm::path_text;
 use weir_proto::jvm::{JobDescription, Launch, ProgramReply};
@@ -50,18 +50,13 @@ impl Launched {
     ) -> anyhow::Result<(Self, Session)> {
         let artifact = program.code.as_ref().context("the program has no code")?;
         let code = files.path(artifact)?;
-        let jars = program
-            .jars
-            .iter()
-            .map(|jar| files.path(jar).map(Path::to_owned));
-        let jars = jars.collect::<anyhow::Result<Vec<_>>>()?;
+        let jars = files.paths(&program.jars)?;
         let choice = choose_line(&program, code, &jars)?;
         if let Some(text) = &choice.notice {
             notice(text);
         }
         let runtime = crate::code::flink::prepare(&config.java, choice.line).await?;
-        let scratch = private_files::temporary().prefix("weir-program-").tempdir();
-        let scratch = scratch.context("cannot create a temporary directory")?;
+        let scratch = files::temporary_directory("weir-program-")?;
         let entry = {
             let (config, program, line) = (config.clone(), program.clone(), choice.line);
             let (code, scratch) = (code.to_owned(), scratch.path().to_owned());
@@ -135,9 +130,10 @@ impl Launched {
 
     async fn add(&self, path: PathBuf) -> anyhow::Result<v1::Artifact> {
         // Other files may have been rewritten since an earlier job.
-        let is_jar = path
-            .extension()
-            .is_some_and(|it| it == "jar" || it == "zip");
+        let is_jar = matches!(
+            path.extension().and_then(OsStr::to_str),
+            Some("jar" | "zip")
+        );
         if let Some(known) = self.files.borrow().find(&path).filter(|_| is_jar) {
             return Ok(known);
         }
@@ -173,23 +169,16 @@ fn choose_line(program: &v1::Program, code: &Path, jars: &[PathBuf]) -> anyhow::
         let file = std::fs::File::open(code).with_context(|| format!("cannot read {name}"))?;
         built_for = Package::inspect_reader(name, file)?.flink_version;
     }
-    let of_jars = || {
-        jars.iter()
-            .find_map(|jar| Package::inspect(jar).ok()?.flink_version)
-    };
-    Ok(Line::choose(
-        &program.flink_version,
-        built_for.or_else(of_jars).as_deref(),
-    )?)
+    let version = |jar: &PathBuf| Package::inspect(jar).ok()?.flink_version;
+    let built_for = built_for.or_else(|| jars.iter().find_map(version));
+    Ok(Line::choose(&program.flink_version, built_for.as_deref())?)
 }
 
 /// All artifacts of a program's job.
 pub fn artifacts(graph: &mut v1::JobGraph) -> impl Iterator<Item = &mut v1::Artifact> {
     let hosted = graph.hosted.iter_mut().flat_map(|job| {
-        job.plan
-            .iter_mut()
-            .chain(&mut job.jars)
-            .chain(&mut job.files)
+        let jars = job.plan.iter_mut().chain(&mut job.jars);
+        jars.chain(&mut job.files)
     });
     hosted.chain(graph.java.iter_mut().flat_map(|java| &mut java.jars))
 }

@@ -19,11 +19,7 @@ pub struct LocalProgram {
 
 /// The kind of program that a file name stands for. `None`: a SQL script.
 pub fn kind_of(path: &Path) -> Option<Kind> {
-    match path.extension()?.to_str()?.to_ascii_lowercase().as_str() {
-        "jar" => Some(Kind::Jar),
-        "zip" | "py" => Some(Kind::Python),
-        _ => None,
-    }
+    weir_application::spec::program_kind(&path.to_string_lossy())
 }
 
 /// The kind of a jar, zip or Python file. MSF also accepts a jar under the name of a zip.
@@ -37,11 +33,8 @@ pub fn kind_of_content(name: &str, path: &Path) -> anyhow::Result<Kind> {
 
 /// Reads a jar, a zip or a Python file. Blocks.
 pub fn load(args: &ProgramArgs, path: &Path) -> anyhow::Result<LocalProgram> {
-    let properties = args
-        .properties
-        .as_deref()
-        .map(read_properties)
-        .transpose()?;
+    let properties = args.properties.as_deref().map(read_properties);
+    let properties = properties.transpose()?;
     let mut files = Files::default();
     let code = files.add(path)?;
     let kind = kind_of_content(&code.name, path)?;

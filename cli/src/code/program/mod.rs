@@ -15,8 +15,9 @@ mod settings;
 mod table;
 mod watch;
 
-pub use cluster::{RunOptions, Target};
+pub use cluster::RunOptions;
 pub use command::{run_file, run_loaded};
+pub use kinds::property_groups;
 pub use load::{LocalProgram, kind_of, load};
 pub use plan::plan;
 pub use properties::read_properties;

@@ -11,7 +11,6 @@ use std::time::Duration;
 use anyhow::{Context, bail, ensure};
 use prost::Message;
 use weir_common::config::Config;
-use weir_common::private_files;
 use weir_common::settings::PLANNER;
 use weir_proto::jvm::program_request::Kind as Request;
 use weir_proto::jvm::{JobDescription, ProgramReply};
@@ -23,8 +22,7 @@ use super::launch::{Launched, Mode, artifacts};
 use super::load::kind_of_content;
 use super::session::{Call, Replier, Session};
 use crate::args::PlanProgramArgs;
-use crate::args::key_values;
-use crate::code::files::Files;
+use crate::code::files::{Files, temporary_directory, write};
 use crate::output::errors;
 
 /// For all artifacts that are returned inside the graph.
@@ -46,45 +44,42 @@ pub async fn plan(config: &Config, args: PlanProgramArgs) -> anyhow::Result<()> 
 }
 
 async fn write_graph(config: &Config, args: &PlanProgramArgs) -> anyhow::Result<()> {
-    let inputs = private_files::temporary()
-        .tempdir()
-        .context("cannot create a temporary directory")?;
+    let inputs = temporary_directory("weir-")?;
     let local = read_program(args, inputs.path())?;
     let given = local.program.code.iter().chain(&local.program.jars);
     let given: BTreeSet<_> = given.map(|artifact| artifact.sha256.clone()).collect();
     let flink_savepoint = local.program.flink_savepoint.clone();
     let (launched, mut session) = Launched::start(config, local, Mode::Planning).await?;
-    let Some(job) = next_job(&mut session, &launched, &flink_savepoint, true).await? else {
+    let Some((job, replier)) = next_job(&mut session, &launched, &flink_savepoint, true).await?
+    else {
         bail!(
             "{} has ended without submitting a job; an application must call execute(), \
              executeAsync() or executeSql() with an INSERT, and must not catch its exceptions",
             launched.name
         );
     };
-    let mut graph = graph_of(&launched, &job.description).await?;
+    let mut graph = graph_of(&launched, &job).await?;
     let produced = artifacts(&mut graph);
     let produced = produced.filter(|artifact| !given.contains(&artifact.sha256));
     export(produced, &launched.files.borrow(), &args.output)?;
-    job.replier.send(Ok(ProgramReply {
+    replier.send(Ok(ProgramReply {
         job_id: uuid::Uuid::new_v4().simple().to_string(),
         ..Default::default()
     }));
     let second = next_job(&mut session, &launched, &flink_savepoint, false);
     if let Ok(second) = tokio::time::timeout(SECOND_JOB_TIMEOUT, second).await
-        && let Some(second) = second?
+        && let Some((second, replier)) = second?
     {
-        std::mem::forget(second.replier);
+        std::mem::forget(replier);
         bail!(
             "{} submits a second job ('{}') after '{}', but an application has one job; combine \
              the INSERTs in a StatementSet, or call execute() once for all streams",
             launched.name,
-            second.description.name,
-            job.description.name
+            second.name,
+            job.name
         );
     }
-    let file = args.output.join("graph.pb");
-    std::fs::write(&file, graph.encode_to_vec())
-        .with_context(|| format!("cannot write {}", file.display()))
+    write(&args.output.join("graph.pb"), graph.encode_to_vec())
 }
 
 async fn graph_of(launched: &Launched, job: &JobDescription) -> anyhow::Result<v1::JobGraph> {
@@ -103,18 +98,13 @@ async fn graph_of(launched: &Launched, job: &JobDescription) -> anyhow::Result<v
     Ok(graph)
 }
 
-struct Submission {
-    description: JobDescription,
-    replier: Replier,
-}
-
 /// `None` if `main()` ends, or needs the earlier job to run.
 async fn next_job(
     session: &mut Session,
     launched: &Launched,
     flink_savepoint: &str,
     is_first: bool,
-) -> anyhow::Result<Option<Submission>> {
+) -> anyhow::Result<Option<(JobDescription, Replier)>> {
     loop {
         let Call { request, replier } = session.next().await?;
         let reply = match request {
@@ -129,12 +119,7 @@ async fn next_job(
                 state: v1::JobState::Running.into(),
                 ..Default::default()
             }),
-            Request::Submit(description) => {
-                return Ok(Some(Submission {
-                    description,
-                    replier,
-                }));
-            }
+            Request::Submit(description) => return Ok(Some((description, replier))),
             last => {
                 // Dropping it would make main() go on with an exception.
                 let replier = ManuallyDrop::new(replier);
@@ -162,23 +147,19 @@ fn read_program(args: &PlanProgramArgs, scratch: &Path) -> anyhow::Result<LocalP
     let bytes = std::fs::read(&args.program)
         .with_context(|| format!("cannot read {}", args.program.display()))?;
     let mut program = v1::Program::decode(&*bytes).context("the program cannot be decoded")?;
-    let paths: BTreeMap<_, _> = key_values("--artifact", &args.artifacts)?
-        .into_iter()
-        .collect();
+    let paths = BTreeMap::from_iter(args.artifacts.clone());
     let mut files = Files::default();
     for (index, artifact) in program.code.iter_mut().chain(&mut program.jars).enumerate() {
         let content = std::mem::take(&mut artifact.content);
         if let Some(path) = paths.get(&artifact.sha256) {
-            files.insert(artifact, Path::new(path))?;
+            files.insert(artifact, path)?;
         } else if content.len() as u64 == artifact.size_bytes {
             let path = scratch.join(format!("{index}.jar"));
             std::fs::write(&path, content)?;
             files.insert(artifact, &path)?;
         } else {
-            bail!(
-                "the artifact {} has no content and no --artifact",
-                artifact.name
-            );
+            let name = &artifact.name;
+            bail!("the artifact {name} has no content and no --artifact");
         }
     }
     // For code in S3, the job manager has only the file name to go by.

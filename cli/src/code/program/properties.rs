@@ -29,15 +29,12 @@ fn normalize(text: &str) -> anyhow::Result<String> {
     };
     let mut seen = BTreeSet::new();
     let mut normalized = Vec::new();
-    for (index, group) in groups.iter().enumerate() {
-        let id = group["PropertyGroupId"]
+    for (number, group) in (1..).zip(groups) {
+        let Some(id) = group["PropertyGroupId"]
             .as_str()
-            .filter(|id| !id.is_empty());
-        let Some(id) = id else {
-            bail!(
-                "group {} needs a string in \"PropertyGroupId\", as in {EXAMPLE}",
-                index + 1
-            );
+            .filter(|id| !id.is_empty())
+        else {
+            bail!("group {number} needs a string in \"PropertyGroupId\", as in {EXAMPLE}");
         };
         ensure!(
             seen.insert(id),

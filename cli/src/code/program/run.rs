@@ -9,7 +9,7 @@ use weir_proto::jvm::ProgramReply;
 use weir_proto::jvm::program_request::Kind as Request;
 use weir_proto::v1::{JobState, program::Kind};
 
-use super::cluster::{Cluster, RunOptions, Target};
+use super::cluster::{Cluster, RunOptions};
 use super::launch::{Launched, Mode};
 use super::session::{Call, Session};
 use super::watch::headline;
@@ -30,49 +30,39 @@ enum End {
     Interrupted,
 }
 
-/// Calls the program's `main()`, and runs its jobs on the target.
+/// Calls the program's `main()`, and runs its jobs on the cluster.
 pub async fn run(
     config: &Config,
     program: LocalProgram,
-    mut target: Target<'_>,
-    mut options: RunOptions,
+    client: weir_session::Cluster,
+    options: RunOptions,
     interrupts: &mut Interrupts,
 ) -> anyhow::Result<()> {
-    options.wait |= target.embedded.is_some();
     let expects_job = program.program.kind() != Kind::Sql;
-    let (launched, mut session) = tokio::select! {
-        started = start(config, program, &mut target, &options) => started?,
-        () = interrupts.next() => bail!(Interrupted("interrupted before the program was started")),
-    };
-    let cluster = Cluster::new(config, &launched, target, &options);
+    let started = start(config, program, &client, &options);
+    let message = "interrupted before the program was started";
+    let (launched, mut session) = interrupts.guard(message, started).await??;
+    let cluster = Cluster::new(config, &launched, client, &options);
     let end = serve(&mut session, &cluster, interrupts).await;
-    tokio::select! {
-        concluded = conclude(end, &cluster, expects_job) => concluded,
-        () = interrupts.next() => bail!(Interrupted("interrupted")),
-    }
+    let concluded = conclude(end, &cluster, expects_job);
+    interrupts.guard("interrupted", concluded).await?
 }
 
 async fn start(
     config: &Config,
     mut local: LocalProgram,
-    target: &mut Target<'_>,
+    client: &weir_session::Cluster,
     options: &RunOptions,
 ) -> anyhow::Result<(Launched, Session)> {
-    let defaults = match target.embedded {
+    let defaults = match options.local_slots {
         Some(_) => config.job_defaults.clone(),
-        None => target.client.job_defaults().await?,
+        None => client.job_defaults().await?,
     };
-    let parallelism = options
-        .parallelism
-        .map(|it| (PARALLELISM.key.to_owned(), it.to_string()));
+    let flag = |count: u32| (PARALLELISM.key.to_owned(), count.to_string());
     let name = options.name.clone().map(|it| (JOB_NAME.key.to_owned(), it));
     let own = std::mem::take(&mut local.program.settings);
-    let layers = defaults
-        .into_iter()
-        .chain(parallelism)
-        .chain(own)
-        .chain(name);
-    local.program.settings = settings::merge(layers);
+    let below = defaults.into_iter().chain(options.parallelism.map(flag));
+    local.program.settings = settings::merge(below.chain(own).chain(name));
     let mode = if options.wait {
         Mode::Attached
     } else {
@@ -177,10 +167,8 @@ async fn conclude(end: End, cluster: &Cluster<'_>, expects_job: bool) -> anyhow:
 /// As on Flink, a failure that `main()` has caught does not fail the command.
 fn report_caught_failures(cluster: &Cluster<'_>) {
     for job in cluster.jobs.all().iter().filter(|_| !cluster.options.quiet) {
-        if let Some(end) = job
-            .end
-            .as_ref()
-            .filter(|end| end.state() == JobState::Failed)
+        if let Some(end) = &job.end
+            && end.state() == JobState::Failed
         {
             let (label, cause) = (job.label(), headline(&end.error));
             notice(&format!(
@@ -194,16 +182,11 @@ fn report_caught_failures(cluster: &Cluster<'_>) {
 async fn release_jobs(cluster: &Cluster<'_>, cancel: bool) -> anyhow::Result<usize> {
     let running = cluster.jobs.running().await?;
     for job in &running {
+        let (id, name, label) = (&job.id, &job.name, job.label());
         if !cancel {
-            notice(&format!(
-                "Job {} ({}) keeps running on the cluster.",
-                job.id, job.name
-            ));
-        } else if let Err(error) = cluster.jobs.client.cancel(&job.id).await {
-            notice(&format!(
-                "warning: cannot cancel {}: {error:#}",
-                job.label()
-            ));
+            notice(&format!("Job {id} ({name}) keeps running on the cluster."));
+        } else if let Err(error) = cluster.jobs.client.cancel(id).await {
+            notice(&format!("warning: cannot cancel {label}: {error:#}"));
         }
     }
     Ok(running.len())

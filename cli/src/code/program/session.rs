@@ -1,7 +1,7 @@
 //! The connection to a program's `main()`, which runs on a thread of the JVM in this process.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Condvar, Mutex, PoisonError};
+use std::sync::{Arc, OnceLock};
 
 use anyhow::{Context, anyhow};
 use tokio::sync::{mpsc, oneshot};
@@ -42,14 +42,14 @@ fn refusal(message: String) -> ProgramReply {
 pub struct Session {
     calls: mpsc::Receiver<Call>,
     returned: oneshot::Receiver<Result<(), JvmError>>,
-    port: Arc<Port>,
+    is_closed: Arc<OnceLock<()>>,
 }
 
 struct Port {
     /// The reply to the first request.
     launch: ProgramReply,
     calls: mpsc::Sender<Call>,
-    closed: (Mutex<bool>, Condvar),
+    is_closed: Arc<OnceLock<()>>,
 }
 
 impl Session {
@@ -64,29 +64,24 @@ impl Session {
         };
         HAS_RUN_A_PROGRAM.store(true, Ordering::Relaxed);
         let (sender, calls) = mpsc::channel(QUEUED_CALLS);
+        let is_closed = Arc::new(OnceLock::new());
         let port = Arc::new(Port {
             launch: ProgramReply {
                 launch: Some(launch),
                 ..Default::default()
             },
             calls: sender,
-            closed: Default::default(),
+            is_closed: is_closed.clone(),
         });
         let (report, returned) = oneshot::channel();
-        let endpoint = port.clone();
+        let main = move || report.send(jvm.run("weir.host.client.Launcher", port)).ok();
         // Not a task of the runtime, whose shutdown would wait for a main() that never returns.
-        std::thread::Builder::new()
-            .name("weir-program".to_owned())
-            .spawn(move || {
-                report
-                    .send(jvm.run("weir.host.client.Launcher", endpoint))
-                    .ok()
-            })
-            .context("cannot start a thread")?;
+        let thread = std::thread::Builder::new().name("weir-program".to_owned());
+        thread.spawn(main).context("cannot start a thread")?;
         Ok(Self {
             calls,
             returned,
-            port,
+            is_closed,
         })
     }
 
@@ -104,17 +99,13 @@ impl Session {
 
 impl Drop for Session {
     fn drop(&mut self) {
-        let (closed, changed) = &self.port.closed;
-        *closed.lock().unwrap_or_else(PoisonError::into_inner) = true;
-        changed.notify_all();
+        self.is_closed.get_or_init(|| ());
     }
 }
 
 impl Endpoint for Port {
     fn next(&self) -> Option<Frame> {
-        let (closed, changed) = &self.closed;
-        let closed = closed.lock().unwrap_or_else(PoisonError::into_inner);
-        drop(changed.wait_while(closed, |closed| !*closed));
+        self.is_closed.wait();
         None
     }
 
@@ -124,11 +115,8 @@ impl Endpoint for Port {
             Some(request) => request,
         };
         let (replier, replied) = oneshot::channel();
-        let call = Call {
-            request,
-            replier: Replier(replier),
-        };
-        let sent = self.calls.blocking_send(call).ok();
+        let replier = Replier(replier);
+        let sent = self.calls.blocking_send(Call { request, replier }).ok();
         let reply = sent.and_then(|()| replied.blocking_recv().ok());
         let reply = reply.unwrap_or_else(|| refusal("the weir command is ending".to_owned()));
         Ok(Frame::new(&reply))

@@ -39,13 +39,11 @@ pub fn for_main(program: &v1::Program, attached: bool) -> Settings {
     }
     // Weir does the scheduling. With Flink's default, a BATCH graph would have no parallelism.
     settings.remove(SCHEDULER_MODE.key);
+    let attached = attached.to_string();
     let fixed = [
         (SCHEDULER.key, "Default"),
         ("execution.batch.adaptive.auto-parallelism.enabled", "false"),
-        (
-            "execution.attached",
-            if attached { "true" } else { "false" },
-        ),
+        ("execution.attached", &attached),
     ];
     settings.extend(fixed.map(|(key, value)| (key.to_owned(), value.to_owned())));
     settings

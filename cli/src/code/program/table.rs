@@ -89,9 +89,8 @@ impl TablePlanner {
         );
         graph.warnings.splice(..0, session.take_warnings());
         // The user has not added the program's jar for the job's sake.
-        graph
-            .warnings
-            .retain(|warning| !self.jars.iter().any(|jar| warning.contains(jar.as_str())));
+        let is_about_jar = |warning: &str| self.jars.iter().any(|jar| warning.contains(jar));
+        graph.warnings.retain(|warning| !is_about_jar(warning));
         if let Some(checkpoint) = &mut graph.checkpoint {
             checkpoint.retained = checkpoint.retained.min(RETAINED_MAX);
         }
@@ -99,11 +98,8 @@ impl TablePlanner {
     }
 
     fn table(&self) -> anyhow::Result<&TableJob> {
-        let table = self
-            .job
-            .table
-            .as_ref()
-            .context("it has no table operations")?;
+        let table = self.job.table.as_ref();
+        let table = table.context("it has no table operations")?;
         match &table.needs_flink {
             Some(reason) => bail!("{reason}"),
             None => Ok(table),
@@ -119,10 +115,8 @@ impl TablePlanner {
             session.execute(&statement).map_err(reason)?;
         }
         let mut statements = table.statements.iter();
-        let mut job = checked(
-            &mut session,
-            statements.next().context("it has no statement")?,
-        )?;
+        let first = statements.next().context("it has no statement")?;
+        let mut job = checked(&mut session, first)?;
         for statement in statements {
             let next = checked(&mut session, statement)?;
             match (&mut job.statement, next.statement) {
@@ -138,11 +132,8 @@ impl TablePlanner {
 
     fn session(&self, table: &TableJob) -> anyhow::Result<Session> {
         // main() always sees the default scheduler.
-        let own = table
-            .settings
-            .clone()
-            .into_iter()
-            .filter(|(key, _)| key != SCHEDULER.key);
+        let mut own = table.settings.clone();
+        own.remove(SCHEDULER.key);
         let mut all = settings::merge(self.defaults.clone().into_iter().chain(own));
         let python = PythonSettings::of(&graph::options(&self.job, &all, self.local)?);
         all.retain(|key, _| {
@@ -167,14 +158,13 @@ impl TablePlanner {
                 .collect(),
             ..SessionDefaults::new(CONNECTORS)
         })?;
-        warnings
-            .into_iter()
-            .for_each(|warning| session.warn(warning));
+        for warning in warnings {
+            session.warn(warning);
+        }
         session.use_java(Arc::clone(&self.java));
         for jar in &self.jars {
-            session
-                .execute(&parse(&format!("ADD JAR {}", string_literal(jar)))?)
-                .map_err(reason)?;
+            let statement = parse(&format!("ADD JAR {}", string_literal(jar)))?;
+            session.execute(&statement).map_err(reason)?;
         }
         for (name, function) in &table.functions {
             session.register_java_function(name, &function.class_name, function.instance.clone());
@@ -235,7 +225,7 @@ mod tests {
     use weir_proto::jvm::ColumnTypes;
 
     use super::*;
-    use crate::code::program::engine::NoJvm;
+    use weir_session::Offline;
 
     fn planner(settings: &[(&str, &str)], result: &str) -> TablePlanner {
         let insert = TableStatement {
@@ -263,7 +253,7 @@ mod tests {
             },
             defaults: [("pipeline.max-parallelism".to_owned(), "12".to_owned())].into(),
             jars: vec!["/app.jar".to_owned()],
-            java: Arc::new(NoJvm::default()),
+            java: Arc::new(Offline::default()),
             python: None,
             local: true,
         }

@@ -59,10 +59,8 @@ impl Job {
         if summary.restarts > self.restarts {
             self.restarts = summary.restarts;
             let cause = headline(&summary.error);
-            return Some(format!(
-                "{} restarts after a failure: {cause}",
-                self.label()
-            ));
+            let label = self.label();
+            return Some(format!("{label} restarts after a failure: {cause}"));
         }
         let waits = !answer.waiting.is_empty() && self.submitted.elapsed() > WAIT_NOTICE;
         (waits && !std::mem::replace(&mut self.wait_reported, true))
@@ -95,11 +93,8 @@ impl Watcher {
     }
 
     pub fn update<T>(&self, id: &str, change: impl FnOnce(&mut Job) -> T) -> Option<T> {
-        self.jobs
-            .borrow_mut()
-            .iter_mut()
-            .rfind(|job| job.id == id)
-            .map(change)
+        let mut jobs = self.jobs.borrow_mut();
+        jobs.iter_mut().rfind(|job| job.id == id).map(change)
     }
 
     pub async fn poll(&self, id: &str) -> anyhow::Result<v1::GetJobResponse> {
@@ -116,11 +111,8 @@ impl Watcher {
         for job in self.all().iter().filter(|job| job.end.is_none()) {
             self.poll(&job.id).await?;
         }
-        Ok(self
-            .all()
-            .into_iter()
-            .filter(|job| job.end.is_none())
-            .collect())
+        let all = self.all().into_iter();
+        Ok(all.filter(|job| job.end.is_none()).collect())
     }
 
     /// Returns when the job has ended.
@@ -162,22 +154,15 @@ impl Watcher {
 }
 
 pub fn failure_report(job: &v1::JobSummary) -> String {
-    format!(
-        "job {} ({}) failed: {}",
-        job.job_id,
-        job.name,
-        job.error.trim_end()
-    )
+    let error = job.error.trim_end();
+    format!("job {} ({}) failed: {error}", job.job_id, job.name)
 }
 
 /// The first line of a stack trace, with its root cause.
 pub fn headline(trace: &str) -> String {
     let first = trace.lines().next().unwrap_or_default();
-    match trace
-        .lines()
-        .rev()
-        .find_map(|line| line.strip_prefix("Caused by: "))
-    {
+    let mut lines = trace.lines().rev();
+    match lines.find_map(|line| line.strip_prefix("Caused by: ")) {
         Some(root) if !first.contains(root) => format!("{first}: {root}"),
         _ => first.to_owned(),
     }

@@ -3,12 +3,12 @@
 use anyhow::Context;
 use prost::Message as _;
 use weir_common::config::Config;
-use weir_common::private_files;
 use weir_proto::v1;
 use weir_sql::python::PythonSettings;
 use weir_taskmanager::InspectAssignment;
 
 use super::{Packer, Tool};
+use crate::code::files::temporary_directory;
 use crate::output::errors;
 
 /// Writes the bundle or the error to the output directory. Blocks until Python has ended.
@@ -30,13 +30,11 @@ pub fn inspect(config: &Config, assignment: &InspectAssignment) -> std::io::Resu
 fn pack(config: &Config, assignment: &InspectAssignment) -> anyhow::Result<v1::PythonBundle> {
     let sources = std::fs::read(&assignment.sources).context("cannot read the request")?;
     let sources = v1::PythonSources::decode(&*sources).context("cannot decode the request")?;
-    let scratch = private_files::temporary()
-        .tempdir()
-        .context("cannot create a temporary directory")?;
+    let scratch = temporary_directory("weir-")?;
     let mut packer = Packer {
         tool: Tool::of(assignment.interpreter.clone()).with_cache(scratch.path()),
         downloads: assignment.downloads.clone(),
-        ..Packer::new(config, [])
+        ..Packer::new(config, &[])
     };
     if let Some(url) = &sources.requirements_cache {
         let packages = scratch.path().join("packages");

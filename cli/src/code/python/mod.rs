@@ -11,12 +11,13 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use serde_json::{Value, json};
 use weir_common::config::Config;
-use weir_common::private_files;
 use weir_connectors::CONNECTORS;
 use weir_proto::v1::{self, python_function::Code};
 use weir_sql::python::{PythonSettings, parse_description};
 use weir_sql::script_needs;
 use weir_sql::{Properties, SessionDefaults};
+
+use crate::code::files::temporary_directory;
 
 pub use inspection::inspect;
 pub use resolver::Resolver;
@@ -38,8 +39,8 @@ pub struct Packer {
 
 impl Packer {
     /// Paths are relative to the first of `files` beside which they exist, or to the working directory.
-    pub fn new<'a>(config: &Config, files: impl IntoIterator<Item = &'a Path>) -> Self {
-        let parents = files.into_iter().filter_map(Path::parent);
+    pub fn new(config: &Config, files: &[PathBuf]) -> Self {
+        let parents = files.iter().filter_map(|file| file.parent());
         let directories = parents.chain([Path::new("")]).map(Path::to_owned);
         Self {
             tool: Tool::new(config),
@@ -50,14 +51,10 @@ impl Packer {
         }
     }
 
-    pub fn with_notebook(self, notebook: Value) -> Self {
-        Self { notebook, ..self }
-    }
-
     /// The cluster reads an application's code from S3, but cannot add a notebook's functions to it.
-    pub fn for_application(self) -> Self {
-        let skips_s3 = self.notebook.is_null();
-        Self { skips_s3, ..self }
+    pub fn for_application(mut self, notebook: Value) -> Self {
+        self.skips_s3 = notebook.is_null();
+        Self { notebook, ..self }
     }
 
     /// What a job manager needs to plan and run the script. `None` if it needs nothing.
@@ -72,9 +69,8 @@ impl Packer {
             return Ok(None);
         }
         let defaults = SessionDefaults {
-            connectors: CONNECTORS,
-            default_parallelism: 0,
             options,
+            ..SessionDefaults::new(CONNECTORS)
         };
         let needs = script_needs(script, defaults, properties)?;
         if needs.import_paths.is_empty() || (self.skips_s3 && needs.settings.is_in_s3()) {
@@ -89,9 +85,7 @@ impl Packer {
         import_paths: &[String],
         settings: &PythonSettings,
     ) -> anyhow::Result<v1::PythonBundle> {
-        let output = private_files::temporary()
-            .tempdir()
-            .context("cannot create a temporary directory")?;
+        let output = temporary_directory("weir-")?;
         let find = |path: &str| self.find(path).to_string_lossy().into_owned();
         let request = json!({
             "command": "pack",

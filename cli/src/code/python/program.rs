@@ -15,7 +15,7 @@ impl Packer {
     pub fn for_program(config: &Config, scratch: &Path) -> Self {
         Self {
             tool: Tool::new(config).with_cache(scratch),
-            ..Self::new(config, [])
+            ..Self::new(config, &[])
         }
     }
 
@@ -44,28 +44,24 @@ impl Packer {
                 "pickle": hex::encode(pickle),
             }))
         };
-        let files = settings
-            .files
-            .iter()
-            .map(|path| self.find(path).to_string_lossy().into_owned());
+        let find = |path: &String| self.find(path).to_string_lossy().into_owned();
         let tool = self.tool.preferring(executable.as_deref());
         let module = tool.call(&json!({
             "command": "program",
             "functions": Vec::from_iter(functions.iter().filter_map(describe)),
-            "files": Vec::from_iter(files),
+            "files": Vec::from_iter(settings.files.iter().map(find)),
             "interpreter": of_main,
         }))?;
         // PyFlink needs an older Python than most systems' default, and so do its pickles.
         let suitable = module["executable"].as_str().filter(|_| !tool.is_chosen());
         let executable = executable.or_else(|| suitable.map(str::to_owned));
+        let import_paths = Vec::from_iter(items(&module["import_paths"]).iter().map(text));
         let packer = Self {
             tool: tool.preferring(suitable),
+            notebook: module,
             ..self.clone()
         };
-        let import_paths = Vec::from_iter(items(&module["import_paths"]).iter().map(text));
-        let mut bundle = packer
-            .with_notebook(module)
-            .pack(&import_paths, &settings)?;
+        let mut bundle = packer.pack(&import_paths, &settings)?;
         for (packed, function) in bundle.functions.iter_mut().zip(functions) {
             packed.name.clone_from(&function.name);
         }

@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::Path;
-use std::sync::{Mutex, PoisonError};
 
+use parking_lot::Mutex;
 use weir_proto::v1;
 use weir_sql::SqlError;
 use weir_sql::python::{PythonResolver, PythonSettings};
@@ -50,11 +50,8 @@ impl Resolver {
         settings.hash(&mut hasher);
         let roots = settings.files.iter().chain(&settings.requirements);
         let mut pending: Vec<_> = roots.map(|path| self.packer.find(path)).collect();
-        pending.extend(
-            settings
-                .named_archives()
-                .map(|(path, _)| self.packer.find(path)),
-        );
+        let archives = settings.named_archives();
+        pending.extend(archives.map(|(path, _)| self.packer.find(path)));
         for _ in 0..FILES_MAX {
             let Some(path) = pending.pop() else { break };
             let Ok(metadata) = path.metadata() else {
@@ -83,7 +80,7 @@ impl PythonResolver for Resolver {
         settings: &PythonSettings,
     ) -> weir_sql::Result<v1::PythonFunction> {
         let fingerprint = self.fingerprint(settings);
-        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.known.lock();
         if known.fingerprint != fingerprint {
             known.fingerprint = fingerprint;
             known.functions.clear();
@@ -93,9 +90,8 @@ impl PythonResolver for Resolver {
         }
         let bundle = self.pack(&[import_path.to_owned()], settings)?;
         let function = bundle.describe(import_path, settings)?;
-        known
-            .functions
-            .insert(import_path.to_owned(), function.clone());
+        let functions = &mut known.functions;
+        functions.insert(import_path.to_owned(), function.clone());
         Ok(function)
     }
 

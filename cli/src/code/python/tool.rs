@@ -24,7 +24,7 @@ main()
 
 #[derive(Debug, Clone)]
 pub struct Tool {
-    executable: PathBuf,
+    pub executable: PathBuf,
     /// Whether a configuration key or a setting names the interpreter.
     is_chosen: bool,
     /// Where requirements are installed, in place of the user's cache directory.
@@ -89,10 +89,8 @@ impl Tool {
             return Err(self.unusable(stderr.trim()));
         }
         let answer: Value = serde_json::from_slice(&output.stdout).map_err(|_| {
-            anyhow!(
-                "Python ended without an answer ({}): {stderr}",
-                output.status
-            )
+            let status = output.status;
+            anyhow!("Python ended without an answer ({status}): {stderr}")
         })?;
         match answer["error"].as_str() {
             Some(error) => Err(anyhow!("{error}")),

@@ -161,14 +161,8 @@ async fn stop(runner: &mut JobRunner, job: &Job, directory: &str) -> anyhow::Res
             }
             tokio::time::sleep(POLL_MAX).await;
         }
-        anyhow::Ok(
-            client
-                .stop(job.id.clone(), directory.to_owned(), false)
-                .await?,
-        )
+        let path = client.stop(job.id.clone(), directory.to_owned(), false);
+        anyhow::Ok(path.await?)
     };
-    tokio::select! {
-        path = stopped => path,
-        () = runner.interrupts.next() => anyhow::bail!("interrupted"),
-    }
+    runner.interrupts.guard("interrupted", stopped).await?
 }

@@ -18,16 +18,14 @@ fn path() -> Option<PathBuf> {
 /// `None` if there is no home directory or the file cannot be made private.
 pub fn open() -> Option<FileBackedHistory> {
     let path = path()?;
-    let opened = make_private(&path)
-        .map_err(anyhow::Error::from)
-        .and_then(|()| Ok(FileBackedHistory::with_file(ENTRIES_MAX, path.clone())?));
-    let warn = |error: &anyhow::Error| {
-        notice(&format!(
-            "warning: history is not saved: {}: {error}",
-            path.display()
-        ));
+    let open = || -> anyhow::Result<_> {
+        make_private(&path)?;
+        Ok(FileBackedHistory::with_file(ENTRIES_MAX, path.clone())?)
     };
-    opened.inspect_err(warn).ok()
+    let path = path.display();
+    open()
+        .inspect_err(|error| notice(&format!("warning: history is not saved: {path}: {error}")))
+        .ok()
 }
 
 /// Call before the history is written: the editor recreates a deleted file with the default mode.

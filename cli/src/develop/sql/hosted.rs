@@ -3,7 +3,7 @@
 mod output;
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::Context;
@@ -14,14 +14,16 @@ use weir_connectors::CONNECTORS;
 use weir_jvm::Exported;
 use weir_proto::v1::{self, program::Kind};
 use weir_session::Cluster;
-use weir_sql::hosting::{HostedScript, Jar, deciding_snapshot, needs_flink, script_setting};
+use weir_sql::hosting::{
+    HostedScript, Jar, deciding_snapshot, needs_flink, script_jars, script_setting,
+};
 use weir_sql::{Environment, Properties, SessionDefaults};
 
 use crate::args::{SqlCommand, key_values};
 use crate::client::embedded::EmbeddedCluster;
 use crate::code::files::Files;
 use crate::code::java::{Resolver, check_jar, locate};
-use crate::code::program::{self, LocalProgram, RunOptions, Target};
+use crate::code::program::{self, LocalProgram, RunOptions};
 use crate::output::terminal::notice;
 use crate::process::Interrupts;
 use output::Output;
@@ -47,28 +49,25 @@ pub enum Venue<'a> {
 }
 
 /// A whole script, with what it is planned with.
-pub struct Script<'a> {
-    pub text: &'a str,
+pub struct Script {
+    pub text: String,
     /// Relative jars are looked up beside them.
-    pub files: &'a [&'a Path],
+    pub files: Vec<PathBuf>,
     pub defaults: SessionDefaults,
-    pub properties: Option<&'a Properties>,
+    pub properties: Option<Properties>,
     /// Those of the defaults that a hosted script takes along.
     settings: BTreeMap<String, String>,
 }
 
-impl<'a> Script<'a> {
+impl Script {
     pub fn new(
-        text: &'a str,
-        files: &'a [&'a Path],
+        text: String,
+        files: Vec<PathBuf>,
         settings: BTreeMap<String, String>,
-        properties: Option<&'a Properties>,
+        properties: Option<Properties>,
     ) -> Self {
-        let defaults = SessionDefaults {
-            connectors: CONNECTORS,
-            default_parallelism: 0,
-            options: settings.clone(),
-        };
+        let mut defaults = SessionDefaults::new(CONNECTORS);
+        defaults.options.clone_from(&settings);
         Self {
             text,
             files,
@@ -81,8 +80,8 @@ impl<'a> Script<'a> {
     /// For a command with `--set` flags.
     pub fn of_command(
         config: &Config,
-        text: &'a str,
-        files: &'a [&'a Path],
+        text: String,
+        files: Vec<PathBuf>,
         flags: &[String],
     ) -> anyhow::Result<Self> {
         let flags = key_values("--set", flags)?.into_iter().collect();
@@ -91,6 +90,11 @@ impl<'a> Script<'a> {
         let job_defaults = config.job_defaults.clone().into_iter();
         script.defaults.options = job_defaults.chain(script.settings.clone()).collect();
         Ok(script)
+    }
+
+    /// Empty for a script that cannot be read, which the job manager reports.
+    pub fn jars(&self) -> Vec<Jar> {
+        script_jars(&self.text, &self.defaults, self.properties.as_ref()).unwrap_or_default()
     }
 
     /// `None` if the script is native. Without `java`, one that needs Java is hosted.
@@ -114,13 +118,14 @@ impl<'a> Script<'a> {
         venue: Venue<'_>,
         java: Option<&Arc<Resolver>>,
     ) -> anyhow::Result<Option<HostedScript>> {
+        let (text, defaults, properties) = (&self.text, &self.defaults, self.properties.as_ref());
         let mut environment = Environment::default();
         if let Some(java) = java {
-            java.set_profile(
-                &script_setting(self.text, &self.defaults, PROFILE.key).unwrap_or_default(),
-            );
+            java.set_profile(&script_setting(text, defaults, PROFILE.key).unwrap_or_default());
             environment.java = Some(java.clone());
         }
+        let can_be_hosted =
+            || needs_flink(text, defaults, properties, &Environment::default()).is_ok();
         let cluster = match venue {
             Venue::Local(config) => {
                 environment.has_hosted_state = self.has_hosted_state(config).await == Some(true);
@@ -130,7 +135,7 @@ impl<'a> Script<'a> {
                 match self.has_hosted_state(config).await {
                     Some(is_hosted) => environment.has_hosted_state = is_hosted,
                     // It may be from a release that hosted every script with Java code.
-                    None if self.can_be_hosted() => environment.java = None,
+                    None if can_be_hosted() => environment.java = None,
                     None => {}
                 }
                 Some(cluster)
@@ -141,13 +146,7 @@ impl<'a> Script<'a> {
                 None
             }
         };
-        let found = weir_session::hosted::detect(
-            self.text,
-            &self.defaults,
-            self.properties,
-            cluster,
-            environment,
-        );
+        let found = weir_session::hosted::detect(text, defaults, properties, cluster, environment);
         Ok(found.await.map_err(Problem::from)?)
     }
 
@@ -175,24 +174,15 @@ impl<'a> Script<'a> {
     }
 
     pub fn locate(&self, jar: &Jar) -> anyhow::Result<PathBuf> {
-        let path = locate(&jar.path, self.files)?;
+        let path = locate(&jar.path, &self.files)?;
         check_jar(&path)?;
         Ok(path)
     }
 
-    fn can_be_hosted(&self) -> bool {
-        needs_flink(
-            self.text,
-            &self.defaults,
-            self.properties,
-            &Environment::default(),
-        )
-        .is_ok()
-    }
-
     /// `None` if this process cannot read the snapshot. A wrong path is reported when the job is submitted.
     async fn has_hosted_state(&self, config: &Config) -> Option<bool> {
-        let Some(path) = deciding_snapshot(self.text, &self.defaults, self.properties) else {
+        let properties = self.properties.as_ref();
+        let Some(path) = deciding_snapshot(&self.text, &self.defaults, properties) else {
             return Some(false);
         };
         match weir_snapshot::locate(&path, &config.s3).await {
@@ -207,13 +197,12 @@ impl<'a> Script<'a> {
 pub(super) async fn run(
     config: &Config,
     command: &SqlCommand,
-    Hosted {
-        program: mut local,
-        warning,
-    }: Hosted,
-    target: (Cluster, Option<&EmbeddedCluster>),
+    hosted: Hosted,
+    client: Cluster,
+    embedded: Option<&EmbeddedCluster>,
     mut interrupts: Interrupts,
 ) -> anyhow::Result<()> {
+    let (mut local, warning) = (hosted.program, hosted.warning);
     if !command.quiet {
         notice(&format!("warning: {warning}"));
     }
@@ -223,12 +212,11 @@ pub(super) async fn run(
     local.program.flink_version = command.flink.clone().unwrap_or_default();
     let options = RunOptions {
         parallelism: command.parallelism,
+        local_slots: embedded.map(|cluster| cluster.slots),
         wait: true,
         quiet: command.quiet,
         ..Default::default()
     };
-    let (client, embedded) = target;
-    let target = Target { client, embedded };
-    let result = program::run(config, local, target, options, &mut interrupts).await;
+    let result = program::run(config, local, client, options, &mut interrupts).await;
     output.take_error().map_or(result, Err)
 }

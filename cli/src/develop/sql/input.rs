@@ -14,7 +14,8 @@ use weir_sql::definitions::property_references;
 use super::{SqlShell, prompt};
 use crate::args::{SqlCommand, check_used, set_property, settings};
 use crate::output::errors::{Interrupted, message};
-use crate::project::{Project, fit_properties};
+use crate::output::terminal::notice;
+use crate::project::{Project, fit_properties, real, ungrouped_references};
 
 const HAS_OWN: &str = "the session uses the definitions of a project";
 
@@ -55,10 +56,8 @@ impl Input {
         if let Some(project) = &project {
             fields = project.apply_to(&fields)?;
         }
-        fields.settings = settings::parse(&command.settings)
-            .unwrap_or_default()
-            .into_iter()
-            .collect();
+        let flags = settings::parse(&command.settings).unwrap_or_default();
+        fields.settings = flags.into_iter().collect();
         for item in &command.property {
             set_property(&mut fields, item)?;
         }
@@ -73,24 +72,24 @@ impl Input {
         if let Some(project) = &input.project {
             let shared = &project.shared;
             let named = command.file.iter().chain(&command.init);
-            let named = Vec::from_iter(named.filter_map(|path| path.canonicalize().ok()));
-            let is_named = |index: &usize| {
-                shared
-                    .file_of(*index)
-                    .canonicalize()
-                    .is_ok_and(|path| named.contains(&path))
-            };
+            let named = Vec::from_iter(named.map(|path| real(path)));
+            let is_named = |index: &usize| named.contains(&real(shared.file_of(*index)));
             input.skipped = (0..shared.all.len()).filter(is_named).collect();
             input.needed = &shared.needed(&input.text(), &fields) - &input.skipped;
+        }
+        let text = input.text();
+        for warning in ungrouped_references(&text, &fields.properties)
+            .iter()
+            .filter(|_| !command.quiet)
+        {
+            notice(&format!("warning: {warning}"));
+        }
+        if input.project.is_some() {
             let own = fields.properties.clone();
-            fit_properties(&mut fields.properties, &own, &input.text(), false);
+            fit_properties(&mut fields.properties, &own, &text, false);
         }
         if input.script.is_some() && !command.property.is_empty() {
-            check_used(
-                "--property",
-                &command.property,
-                &property_references(&input.text()),
-            )?;
+            check_used("--property", &command.property, &property_references(&text))?;
         }
         if input.project.is_some() || !command.property.is_empty() {
             input.properties = Some(fields.properties);
@@ -110,10 +109,8 @@ impl Input {
                 .map(|index| &project.shared.all[*index].text)
         });
         let before = shared.chain(self.init.iter().map(|(_, text)| text));
-        before
-            .map(|text| format!("{text}\n;"))
-            .chain(self.script.clone())
-            .collect()
+        let before = before.map(|text| format!("{text}\n;"));
+        before.chain(self.script.clone()).collect()
     }
 
     pub async fn run(&self, shell: &mut SqlShell) -> anyhow::Result<()> {
@@ -159,9 +156,8 @@ impl Input {
             // The padding keeps the positions of errors.
             let (line, column) = definition.start;
             let padding = "\n".repeat(line as usize - 1) + &" ".repeat(column as usize - 1);
-            let ran = shell
-                .run_statements(&(padding + &definition.text), true)
-                .await;
+            let text = padding + &definition.text;
+            let ran = shell.run_statements(&text, true).await;
             match ran.with_context(|| project.shared.file_of(index).display().to_string()) {
                 Err(error) if is_optional && !error.is::<Interrupted>() => {
                     shell.runner.warn(&[message(&project.explain(error))]);

@@ -62,10 +62,8 @@ impl JobRunner {
         if self.client.is_embedded() {
             return Ok(BTreeMap::new());
         }
-        tokio::select! {
-            defaults = self.client.job_defaults() => Ok(defaults?),
-            () = self.interrupts.next() => Err(Interrupted("interrupted while connecting").into()),
-        }
+        let (message, defaults) = ("interrupted while connecting", self.client.job_defaults());
+        Ok(self.interrupts.guard(message, defaults).await??)
     }
 
     pub fn warn(&self, warnings: &[String]) {
@@ -100,11 +98,9 @@ impl JobRunner {
     /// Runs a SELECT and prints its rows.
     pub async fn run_query(&mut self, query: PlannedQuery, display: Display) -> anyhow::Result<()> {
         let mut renderer = Renderer::new(&query.schema, display)?;
-        let started = tokio::select! {
-            started = RunningQuery::start(&self.client, query.graph, query.row_limit, "") => started?,
-            () = self.interrupts.next() => anyhow::bail!(Interrupted("interrupted while the job was being submitted")),
-        };
-        let Some(mut running) = started else {
+        let started = RunningQuery::start(&self.client, query.graph, query.row_limit, "");
+        let message = "interrupted while the job was being submitted";
+        let Some(mut running) = self.interrupts.guard(message, started).await?? else {
             return renderer.finish();
         };
         self.warn(&running.job.warnings);
@@ -170,11 +166,8 @@ impl JobRunner {
 
     /// See [`resume::stop`].
     pub async fn stop_for_resume(&mut self, job: &Job) -> bool {
-        tokio::select! {
-            biased;
-            is_stopped = resume::stop(&self.client, &job.id, job.resume_directory.as_deref()) => is_stopped,
-            () = self.interrupts.next() => false,
-        }
+        let stop = resume::stop(&self.client, &job.id, job.resume_directory.as_deref());
+        self.interrupts.guard("", stop).await.unwrap_or(false)
     }
 
     async fn interrupt(&mut self, job: &str) -> anyhow::Result<()> {

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use comfy_table::{ColumnConstraint, ContentArrangement, Table, presets};
+use itertools::Itertools as _;
 use unicode_width::UnicodeWidthStr;
 
 use super::cells::Row;
@@ -37,8 +38,7 @@ pub fn one_line(text: &str) -> Cow<'_, str> {
 
 /// Like [`one_line`], but keeps line breaks and continues with `separator` after each.
 fn multi_line(text: &str, separator: &str) -> String {
-    let lines: Vec<_> = text.split('\n').map(one_line).collect();
-    lines.join(separator)
+    text.split('\n').map(one_line).join(separator)
 }
 
 fn new_table<T: ToString>(header: impl IntoIterator<Item = T>) -> Table {
@@ -145,10 +145,8 @@ fn wrapped(columns: &[String], rows: &[&Row], width: usize) -> String {
         fit(&mut table, width);
         format!("{table}\n")
     };
-    (0..rows.len().max(1))
-        .step_by(PAGE_ROWS)
-        .map(page)
-        .collect()
+    let starts = (0..rows.len().max(1)).step_by(PAGE_ROWS);
+    starts.map(page).collect()
 }
 
 /// A table with one line per row, and the number of leading columns that it has room for.

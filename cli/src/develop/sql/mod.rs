@@ -14,10 +14,9 @@ mod render;
 mod shell;
 mod view;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use anyhow::Context;
 use weir_common::config::Config;
 use weir_common::settings::{DML_SYNC, PARALLELISM, SAVEPOINT_DIRECTORY};
 use weir_connectors::CONNECTORS;
@@ -30,7 +29,6 @@ use crate::client;
 use crate::client::embedded::EmbeddedCluster;
 use crate::code::java;
 use crate::code::python::{Packer, Resolver};
-use crate::output::errors::Interrupted;
 use crate::output::terminal::{is_interactive, notice, printable};
 use crate::process::Interrupts;
 use crate::project::{Project, root_of};
@@ -46,10 +44,8 @@ pub async fn run(config: Config, command: SqlCommand) -> anyhow::Result<()> {
         .file
         .as_deref()
         .filter(|file| root_of(file).is_some());
-    let project = Project::find(
-        file.unwrap_or(Path::new(".")),
-        command.environment.env.as_deref(),
-    )?;
+    let chosen = command.environment.env.as_deref();
+    let project = Project::find(file.unwrap_or(Path::new(".")), chosen)?;
     if command.jobmanager.is_empty() && !command.quiet && is_interactive() {
         mention_service();
     }
@@ -66,21 +62,16 @@ pub async fn run_session(
 ) -> anyhow::Result<()> {
     let input = Input::read(&command, project.clone())?;
     // Jars and Python files are looked up beside them.
-    command
-        .init
-        .extend(project.iter().flat_map(|project| project.files()));
+    let shared = project.iter().flat_map(|project| project.files());
+    command.init.extend(shared);
     let interrupts = Interrupts::catch()?;
-    let embedded = start_embedded(&mut config, &command).await?;
-    let meters = embedded
-        .as_ref()
-        .filter(|_| warns)
-        .map(EmbeddedCluster::keep_meters);
+    let mut embedded = start_embedded(&mut config, &command).await?;
+    if warns {
+        embedded = embedded.map(EmbeddedCluster::reporting_row_problems);
+    }
     let result = run_on(config, &command, &input, embedded.as_ref(), interrupts).await;
     if let Some(embedded) = embedded {
         embedded.shutdown().await;
-    }
-    if let Some(meters) = meters {
-        crate::output::row_problems::warn(&meters);
     }
     result
 }
@@ -97,7 +88,7 @@ fn mention_service() {
 }
 
 async fn run_on(
-    mut config: Config,
+    config: Config,
     command: &SqlCommand,
     input: &Input,
     embedded: Option<&EmbeddedCluster>,
@@ -105,25 +96,23 @@ async fn run_on(
 ) -> anyhow::Result<()> {
     let java = java_resolver(&config, command)?;
     if let Some(text) = input.whole_script() {
-        let client = connect(&mut config, command, embedded)?;
+        let client = connect(&config, command, embedded)?;
         let files = script_files(command);
-        let mut script = hosted::Script::of_command(&config, &text, &files, &command.settings)?;
-        script.properties = input.properties.as_ref();
+        let mut script = hosted::Script::of_command(&config, text, files, &command.settings)?;
+        script.properties.clone_from(&input.properties);
         let venue = match embedded {
             Some(_) => hosted::Venue::Local(&config),
             None => hosted::Venue::Session(&config, &client),
         };
-        let found = tokio::select! {
-            found = script.hosted(venue, Some(&java)) => found?,
-            () = interrupts.next() => anyhow::bail!(Interrupted("interrupted while waiting for the shared catalog")),
-        };
-        if let Some(found) = found {
+        let found = script.hosted(venue, Some(&java));
+        let message = "interrupted while waiting for the shared catalog";
+        if let Some(found) = interrupts.guard(message, found).await?? {
             anyhow::ensure!(
-                input.properties.is_none() || property_references(&text).is_empty(),
+                input.properties.is_none() || property_references(&script.text).is_empty(),
                 "{}; to use properties, pass --property or --env to `weir job run --local` instead",
                 found.warning
             );
-            return hosted::run(&config, command, found, (client, embedded), interrupts).await;
+            return hosted::run(&config, command, found, client, embedded, interrupts).await;
         }
     }
     let interactive = input.script.is_none();
@@ -134,9 +123,8 @@ async fn run_on(
     ran.and(closed)
 }
 
-fn script_files(command: &SqlCommand) -> Vec<&Path> {
-    let files = command.file.iter().chain(&command.init);
-    files.map(AsRef::as_ref).collect()
+fn script_files(command: &SqlCommand) -> Vec<PathBuf> {
+    command.file.iter().chain(&command.init).cloned().collect()
 }
 
 pub fn java_resolver(config: &Config, command: &SqlCommand) -> anyhow::Result<Arc<java::Resolver>> {
@@ -144,18 +132,17 @@ pub fn java_resolver(config: &Config, command: &SqlCommand) -> anyhow::Result<Ar
     if !command.jobmanager.is_empty() {
         resolver = resolver.on_cluster(&client::connect(config, &command.jobmanager)?);
     }
-    Ok(Arc::new(
-        resolver.beside(&script_files(command)).interruptible(),
-    ))
+    let resolver = resolver.beside(script_files(command));
+    Ok(Arc::new(resolver.interruptible()))
 }
 
 fn connect(
-    config: &mut Config,
+    config: &Config,
     command: &SqlCommand,
     embedded: Option<&EmbeddedCluster>,
 ) -> anyhow::Result<Cluster> {
     match embedded {
-        Some(cluster) => cluster.connect(config),
+        Some(cluster) => Ok(cluster.client.clone()),
         None => client::connect(config, &command.jobmanager),
     }
 }
@@ -168,16 +155,12 @@ pub async fn start_embedded(
     if !command.jobmanager.is_empty() {
         return Ok(None);
     }
-    // The embedded cluster runs for one user with that user's rights.
-    config.local_paths.allowed = None;
-    let started = EmbeddedCluster::start(config, command.parallelism.unwrap_or(1)).await;
-    started
-        .map(Some)
-        .context("cannot start the embedded cluster")
+    let slots = command.parallelism.unwrap_or(1);
+    EmbeddedCluster::start(config, slots).await.map(Some)
 }
 
 pub async fn open_shell(
-    mut config: Config,
+    config: Config,
     command: &SqlCommand,
     interactive: bool,
     embedded: Option<&EmbeddedCluster>,
@@ -186,12 +169,12 @@ pub async fn open_shell(
 ) -> anyhow::Result<SqlShell> {
     let flags = settings::parse(&command.settings)?;
     let mut runner = JobRunner {
-        client: connect(&mut config, command, embedded)?,
+        client: connect(&config, command, embedded)?,
         interrupts,
         quiet: command.quiet,
     };
     runner.client.jars = Some(java.clone());
-    let packer = Packer::new(&config, script_files(command));
+    let packer = Packer::new(&config, &script_files(command));
     let mut of_cluster = runner.cluster_defaults().await?;
     if command.parallelism.is_some() {
         of_cluster.remove(PARALLELISM.key);

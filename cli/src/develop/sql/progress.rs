@@ -55,20 +55,13 @@ impl Progress {
             return None;
         }
         let rate = |new: u64, old: u64| (new.saturating_sub(old) as f64 / seconds) as u64;
-        let lag = watermark.map_or_else(
-            || "-".to_owned(),
-            |ms| {
-                let lag = Clock::System.now_ms().saturating_sub(ms);
-                let sign = if lag < 0 { "-" } else { "" };
-                format!("{sign}{}", format_duration(lag.unsigned_abs()))
-            },
-        );
-        let checkpoint = answer
-            .checkpoints
-            .iter()
-            .map(|checkpoint| checkpoint.checkpoint_id)
-            .max()
-            .map_or_else(|| "none".to_owned(), |id| id.to_string());
+        let lag = watermark.map_or("-".to_owned(), |ms| {
+            let lag = Clock::System.now_ms().saturating_sub(ms);
+            let sign = if lag < 0 { "-" } else { "" };
+            format!("{sign}{}", format_duration(lag.unsigned_abs()))
+        });
+        let ids = answer.checkpoints.iter().map(|done| done.checkpoint_id);
+        let checkpoint = ids.max().map_or("none".to_owned(), |id| id.to_string());
         let line = format!(
             "{}/s in, {}/s out, watermark lag {lag}, last checkpoint {checkpoint}",
             HumanCount(rate(records_in, oldest.records_in)),
@@ -96,9 +89,7 @@ impl Progress {
                 written += metrics.records_out;
             }
             if metrics.watermark_ms > i64::MIN && metrics.watermark_ms < i64::MAX {
-                watermark = Some(watermark.map_or(metrics.watermark_ms, |old: i64| {
-                    old.min(metrics.watermark_ms)
-                }));
+                watermark = Some(metrics.watermark_ms.min(watermark.unwrap_or(i64::MAX)));
             }
         }
         (read, written, watermark)

@@ -1,7 +1,5 @@
 //! The interactive prompt: line editing, completion, history and the client's own commands.
 
-use std::io::Write;
-
 use clap::ValueEnum;
 use reedline::{
     ColumnarMenu, DefaultPrompt, DefaultPromptSegment, Emacs, KeyCode, KeyModifiers, MenuBuilder,
@@ -12,7 +10,7 @@ use super::completion::SqlCompleter;
 use super::history;
 use super::shell::SqlShell;
 use crate::args::{RowFormat, VERSION};
-use crate::output::terminal::notice;
+use crate::output::terminal::{Stream, notice};
 
 const HELP: &str = include_str!("help.txt");
 const MENU: &str = "completions";
@@ -56,7 +54,7 @@ impl Validator for StatementValidator {
 
 /// Reads and runs statements until the user exits.
 pub async fn run(shell: &mut SqlShell) -> anyhow::Result<()> {
-    print(&format!(
+    Stream::Stdout.write(&format!(
         "Weir {VERSION}\nEnd a statement with ';'. Type HELP for help or QUIT to exit.\n"
     ))?;
     let mut editor = editor();
@@ -89,8 +87,8 @@ pub async fn run(shell: &mut SqlShell) -> anyhow::Result<()> {
         match ClientCommand::parse(&text) {
             Some(ClientCommand::Nothing) => {}
             Some(ClientCommand::Quit) => return Ok(()),
-            Some(ClientCommand::Help) => print(HELP)?,
-            Some(ClientCommand::Clear) => print("\x1b[2J\x1b[H")?,
+            Some(ClientCommand::Help) => Stream::Stdout.write(HELP)?,
+            Some(ClientCommand::Clear) => Stream::Stdout.write("\x1b[2J\x1b[H")?,
             Some(ClientCommand::Format(Some(format))) => shell.format = format,
             Some(ClientCommand::Format(None)) => {
                 notice("error: expected FORMAT text, vertical, csv or json");
@@ -104,28 +102,18 @@ pub async fn run(shell: &mut SqlShell) -> anyhow::Result<()> {
     }
 }
 
-fn print(text: &str) -> std::io::Result<()> {
-    let mut out = std::io::stdout().lock();
-    out.write_all(text.as_bytes())?;
-    out.flush()
-}
-
 fn editor() -> Reedline {
     let mut keys = reedline::default_emacs_keybindings();
     let complete = vec![
         ReedlineEvent::Menu(MENU.to_owned()),
         ReedlineEvent::MenuNext,
     ];
-    keys.add_binding(
-        KeyModifiers::NONE,
-        KeyCode::Tab,
+    let (next, previous) = (
         ReedlineEvent::UntilFound(complete),
-    );
-    keys.add_binding(
-        KeyModifiers::SHIFT,
-        KeyCode::BackTab,
         ReedlineEvent::MenuPrevious,
     );
+    keys.add_binding(KeyModifiers::NONE, KeyCode::Tab, next);
+    keys.add_binding(KeyModifiers::SHIFT, KeyCode::BackTab, previous);
     let menu = ColumnarMenu::default().with_name(MENU);
     let editor = Reedline::create()
         .with_validator(Box::new(StatementValidator))

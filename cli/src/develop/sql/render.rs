@@ -1,7 +1,5 @@
 //! Prints results on standard output, either as rows arrive or as a table at the end.
 
-use std::io::Write;
-
 use arrow::datatypes::SchemaRef;
 use serde_json::json;
 use weir_dataflow::{Batch, RowKind};
@@ -12,7 +10,7 @@ use weir_session::result_table::ResultTable;
 use super::cells::{Row, RowEncoder};
 use super::layout;
 use crate::args::{ResultMode, RowFormat};
-use crate::output::terminal::{Size, Stream};
+use crate::output::terminal::{Size, Stream::Stdout};
 
 /// Lines of the live table that are not rows: three borders, the header and the footer.
 const TABLE_OVERHEAD: usize = 5;
@@ -22,18 +20,16 @@ pub fn print_rows(format: RowFormat, table: &Table) -> anyhow::Result<()> {
     let (columns, boolean, rows) = (&table.columns, table.boolean, &table.rows);
     let rows: Vec<&Row> = rows.iter().collect();
     let text = match format {
-        RowFormat::Json => {
-            let lines = rows
-                .iter()
-                .map(|row| json_row(columns, boolean, row) + "\n");
-            lines.collect()
-        }
+        RowFormat::Json => rows
+            .iter()
+            .map(|row| json_row(columns, boolean, row) + "\n")
+            .collect(),
         RowFormat::Csv => csv_header(None, columns)? + &csv_rows(&rows)?,
         RowFormat::Vertical => layout::records(columns, &rows),
-        RowFormat::Text => layout::table(columns, &rows, terminal_width()),
+        RowFormat::Text => layout::table(columns, &rows, Stdout.columns()),
     };
     // The script continues if the reader has closed the pipe.
-    print(&text).ok();
+    Stdout.write(&text).ok();
     Ok(())
 }
 
@@ -57,16 +53,6 @@ fn csv_header(op: Option<&str>, columns: &[String]) -> anyhow::Result<String> {
 
 fn csv_rows(rows: &[&Row]) -> anyhow::Result<String> {
     layout::csv(rows.iter().map(|row| row.iter().map(Option::as_deref)))
-}
-
-fn terminal_width() -> Option<usize> {
-    Stream::Stdout.size().map(|size| size.columns)
-}
-
-fn print(text: &str) -> std::io::Result<()> {
-    let mut out = std::io::stdout().lock();
-    out.write_all(text.as_bytes())?;
-    out.flush()
 }
 
 /// What kind of result it is, and how the user wants to see it.
@@ -137,7 +123,7 @@ impl Renderer {
         Self {
             columns,
             encoder: RowEncoder::Text(display.zone),
-            table: (!display.streams(Stream::Stdout.can_redraw())).then_some(table),
+            table: (!display.streams(Stdout.can_redraw())).then_some(table),
             display,
             received: 0,
         }
@@ -180,8 +166,10 @@ impl Renderer {
                 }
             }
             None if rows.is_empty() => {}
-            None if self.received == 0 => print(&(self.header()? + &self.lines(kind, &rows)?))?,
-            None => print(&self.lines(kind, &rows)?)?,
+            None if self.received == 0 => {
+                Stdout.write(&(self.header()? + &self.lines(kind, &rows)?))?
+            }
+            None => Stdout.write(&self.lines(kind, &rows)?)?,
         }
         self.received += count;
         Ok(())
@@ -230,11 +218,8 @@ impl Renderer {
         rows.reverse();
         // An updated row keeps its place. Comparing lengths first puts 9 before 10.
         rows.sort_by_cached_key(|row| {
-            let cells = self
-                .display
-                .key
-                .iter()
-                .filter_map(|column| row.get(*column));
+            let key = self.display.key.iter();
+            let cells = key.filter_map(|column| row.get(*column));
             let cells = cells.map(|cell| (layout::text(cell).len(), cell.clone()));
             cells.collect::<Vec<_>>()
         });
@@ -251,7 +236,7 @@ impl Renderer {
     pub fn finish(&self) -> anyhow::Result<()> {
         let Some(table) = &self.table else {
             if self.received == 0 && self.display.format == RowFormat::Csv {
-                print(&self.header()?)?;
+                Stdout.write(&self.header()?)?;
             }
             return Ok(());
         };
@@ -262,10 +247,10 @@ impl Renderer {
             RowFormat::Vertical => layout::records(&self.columns, &rows),
             RowFormat::Text => {
                 let count = row_count(rows.len(), table.total());
-                layout::table(&self.columns, &rows, terminal_width()) + &count + "\n"
+                layout::table(&self.columns, &rows, Stdout.columns()) + &count + "\n"
             }
         };
-        Ok(print(&text)?)
+        Ok(Stdout.write(&text)?)
     }
 }
 

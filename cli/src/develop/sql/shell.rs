@@ -1,6 +1,5 @@
 //! Executes the statements of a session in order.
 
-use std::io::Write;
 use std::sync::Arc;
 
 use weir_common::problem::Problem;
@@ -16,7 +15,7 @@ use super::job::{Job, JobRunner};
 use super::render::{Display, print_rows};
 use crate::args::{ResultMode, RowFormat};
 use crate::code::java::{Recollection, Resolver};
-use crate::output::errors::Interrupted;
+use crate::output::terminal::print;
 
 /// A session with the cluster that its jobs run on.
 pub struct SqlShell {
@@ -71,15 +70,10 @@ impl SqlShell {
             self.java.refresh();
         }
         let (cluster, catalog) = (&self.runner.client, self.catalog.as_mut());
-        tokio::select! {
-            biased;
-            planned = executor::plan(&mut self.session, statement, cluster, catalog) => {
-                Ok(planned.map_err(Problem::from)?)
-            }
-            () = self.runner.interrupts.next() => {
-                Err(Interrupted("interrupted while waiting for the shared catalog").into())
-            }
-        }
+        let planned = executor::plan(&mut self.session, statement, cluster, catalog);
+        let message = "interrupted while waiting for the shared catalog";
+        let planned = self.runner.interrupts.guard(message, planned).await?;
+        Ok(planned.map_err(Problem::from)?)
     }
 
     /// For completion.
@@ -100,13 +94,8 @@ impl SqlShell {
             };
             anyhow::Ok((planned.start(cluster).await?, stopped))
         };
-        let (outcome, stopped) = tokio::select! {
-            biased;
-            started = start => started?,
-            () = self.runner.interrupts.next() => {
-                anyhow::bail!(Interrupted("interrupted while waiting for the job manager"))
-            }
-        };
+        let message = "interrupted while waiting for the job manager";
+        let (outcome, stopped) = self.runner.interrupts.guard(message, start).await??;
         if let Some(id) = stopped {
             self.attached.forget(&id);
             self.detached.forget(&id);
@@ -147,7 +136,7 @@ impl SqlShell {
             true => self.attached.add(job),
             false => self.detached.add(job),
         }
-        Ok(writeln!(std::io::stdout(), "{line}")?)
+        print(line)
     }
 
     fn display(&self, query: &PlannedQuery, zone: Zone) -> Display {

@@ -1,47 +1,49 @@
 //! `weir job state export`: whole tables into files, as JSON lines or Parquet.
 
 use std::fs::File;
-use std::io::{BufWriter, Write, stdout};
-use std::path::Path;
+use std::io::{BufWriter, Write};
 
 use anyhow::{Context, bail};
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
+use itertools::Itertools as _;
 use parquet::arrow::ArrowWriter;
 use parquet::basic::Compression;
 use parquet::file::properties::WriterProperties;
-use weir_common::config::{Config, S3Config};
+use weir_common::config::Config;
 use weir_connectors_api::OptionReader;
 use weir_connectors_formats::{EncodedRecords, Encoder, Format};
 use weir_dataflow::Batch;
 use weir_snapshot::Store;
 use weir_state::SnapshotReader;
-use weir_state::reader::{OperatorContents, TableContents};
 
 use crate::job::args::{ExportFormat, StateExportCommand};
+use crate::output::terminal::print;
 
-pub fn run(config: &Config, command: &StateExportCommand) -> anyhow::Result<()> {
-    let opened = super::open(config, &command.path)?;
-    let reader = opened.for_rows()?;
-    let operator = reader.contents().operator(&command.operator)?;
-    let tables = match &command.table {
-        Some(name) => vec![operator.table(Some(name))?],
-        None => {
-            operator.table(None)?;
-            operator.tables.iter().collect()
-        }
-    };
+pub fn run(
+    config: &Config,
+    reader: &SnapshotReader,
+    command: &StateExportCommand,
+) -> anyhow::Result<()> {
+    let tables = super::selected(reader, Some(&command.operator), command.table.as_deref())?;
     let target = Target::new(&command.output, command.format, tables.len())?;
-    for table in tables {
+    for (operator, table) in tables {
         let file = tempfile::NamedTempFile::new().context("cannot create a temporary file")?;
-        let rows = write(reader, operator, table, command.format, file.path())?;
-        let url = target.put(&config.s3, operator, table, file.path())?;
-        writeln!(
-            stdout(),
-            "{url}: {rows} rows of '{}' of {}",
-            table.name,
+        let mut writer = RowWriter::new(file.reopen()?, command.format, &table.schema)?;
+        let write = |batch| writer.write(batch).map(|()| true);
+        let rows = super::read(reader, (operator, table), write)?;
+        writer.finish()?;
+        let store = Store::open(&target.folder, &config.s3)?;
+        let name = target.file.clone().unwrap_or_else(|| {
+            let name = format!("{}-{:.8}-{}", operator.name, operator.uid, table.name);
+            format!("{}.{}", file_name(&name), target.extension)
+        });
+        tokio::runtime::Handle::current().block_on(store.put_file(&name, file.path()))?;
+        let (url, table) = (store.url_of(&name), &table.name);
+        print(format!(
+            "{url}: {rows} rows of '{table}' of {}",
             operator.name
-        )?;
+        ))?;
     }
     Ok(())
 }
@@ -79,61 +81,12 @@ impl Target {
             extension,
         })
     }
-
-    fn put(
-        &self,
-        s3: &S3Config,
-        operator: &OperatorContents,
-        table: &TableContents,
-        from: &Path,
-    ) -> anyhow::Result<String> {
-        let store = Store::open(&self.folder, s3)?;
-        let name = match &self.file {
-            Some(name) => name.clone(),
-            None => {
-                let uid = operator.uid.get(..8).unwrap_or(&operator.uid);
-                let name = file_name(&format!("{}-{uid}-{}", operator.name, table.name));
-                format!("{name}.{}", self.extension)
-            }
-        };
-        let put = store.put_file(&name, from);
-        tokio::runtime::Handle::current().block_on(put)?;
-        Ok(store.url_of(&name))
-    }
 }
 
 /// What every file system and object store takes.
 fn file_name(text: &str) -> String {
-    let plain = |c: char| if c.is_ascii_alphanumeric() { c } else { '_' };
-    let name: String = text.chars().map(plain).collect();
-    let words: Vec<&str> = name.split('_').filter(|word| !word.is_empty()).collect();
-    words.join("_")
-}
-
-/// Writes all rows of a table; gives their number.
-fn write(
-    reader: &SnapshotReader,
-    operator: &OperatorContents,
-    table: &TableContents,
-    format: ExportFormat,
-    to: &Path,
-) -> anyhow::Result<u64> {
-    let file = File::create(to).with_context(|| format!("cannot write {}", to.display()))?;
-    let mut rows = 0;
-    let mut writer = RowWriter::new(file, format, &table.schema)?;
-    let mut failure = None;
-    for part in 0..reader.parts(operator, table) {
-        reader.read(operator, table, part, &mut |batch| {
-            rows += batch.num_rows() as u64;
-            failure = writer.write(batch).err();
-            Ok(failure.is_none())
-        })?;
-        if let Some(error) = failure {
-            return Err(error);
-        }
-    }
-    writer.finish()?;
-    Ok(rows)
+    let words = text.split(|letter: char| !letter.is_ascii_alphanumeric());
+    words.filter(|word| !word.is_empty()).join("_")
 }
 
 enum RowWriter {

@@ -1,58 +1,34 @@
 //! `weir job state ls`: the operators of a snapshot and the tables of each.
 
-use std::io::{Write, stdout};
-
 use arrow::datatypes::Schema;
+use itertools::Itertools as _;
 use serde_json::json;
-use weir_common::config::Config;
 use weir_dataflow::types::LogicalField;
 use weir_layout::hosted::is_hosted;
 use weir_proto::v1;
 use weir_state::SnapshotReader;
-use weir_state::reader::{OperatorContents, TableContents};
+use weir_state::reader::OperatorContents;
 
-use crate::args::OutputFormat;
 use crate::job::args::StateLsCommand;
 use crate::output::listing::{table, time};
 
-pub fn run(config: &Config, command: &StateLsCommand) -> anyhow::Result<()> {
-    let opened = super::open(config, &command.path)?;
-    let reader = &opened.reader;
-    let mut counts = Vec::new();
-    for operator in &reader.contents().operators {
-        for table in &operator.tables {
-            let rows = match command.no_count {
-                true => None,
-                false => Some(count(reader, operator, table)?),
-            };
-            counts.push(rows);
-        }
-    }
-    let mut counts = counts.into_iter();
-    match command.format {
-        OutputFormat::Json => {
-            for operator in &reader.contents().operators {
-                writeln!(stdout(), "{}", operator_json(operator, &mut counts))?;
-            }
-        }
-        OutputFormat::Text => print_text(reader, &mut counts)?,
-    }
-    Ok(())
-}
+/// The number of rows of each table of an operator.
+type Counts = Vec<Option<u64>>;
 
-fn count(
-    reader: &SnapshotReader,
-    operator: &OperatorContents,
-    table: &TableContents,
-) -> anyhow::Result<u64> {
-    let mut rows = 0;
-    for part in 0..reader.parts(operator, table) {
-        reader.read(operator, table, part, &mut |batch| {
-            rows += batch.num_rows() as u64;
-            Ok(true)
-        })?;
+pub fn run(reader: &SnapshotReader, command: &StateLsCommand) -> anyhow::Result<()> {
+    let mut operators = Vec::new();
+    for operator in &reader.contents().operators {
+        let count = |table| super::read(reader, (operator, table), |_| Ok(true));
+        let counts = operator
+            .tables
+            .iter()
+            .map(|table| (!command.no_count).then(|| count(table)).transpose());
+        operators.push((operator, counts.collect::<anyhow::Result<_>>()?));
     }
-    Ok(rows)
+    let text = text(reader, &operators);
+    command
+        .format
+        .print_each(text, operators.iter().map(operator_json))
 }
 
 /// `k BIGINT, SUM(price) DOUBLE NOT NULL`
@@ -65,16 +41,13 @@ fn columns(schema: &Schema) -> Vec<(String, String)> {
     schema.fields().iter().map(of).collect()
 }
 
-fn operator_json(
-    operator: &OperatorContents,
-    counts: &mut dyn Iterator<Item = Option<u64>>,
-) -> serde_json::Value {
-    let tables = operator.tables.iter().map(|table| {
+fn operator_json((operator, counts): &(&OperatorContents, Counts)) -> serde_json::Value {
+    let tables = operator.tables.iter().zip(counts).map(|(table, rows)| {
         let columns = columns(&table.schema).into_iter();
         let columns = columns.map(|(name, sql_type)| json!({ "name": name, "type": sql_type }));
         json!({
             "table": table.name,
-            "rows": counts.next().flatten(),
+            "rows": rows,
             "columns": columns.collect::<Vec<_>>(),
         })
     });
@@ -91,67 +64,45 @@ fn operator_json(
     })
 }
 
-fn print_text(
-    reader: &SnapshotReader,
-    counts: &mut dyn Iterator<Item = Option<u64>>,
-) -> std::io::Result<()> {
+fn text(reader: &SnapshotReader, operators: &[(&OperatorContents, Counts)]) -> String {
     let manifest = reader.manifest();
     let kind = match manifest.kind() {
         v1::SnapshotKind::Savepoint => "savepoint",
         _ => "checkpoint",
     };
-    let (layout, opaque) = match is_hosted(manifest) {
-        true => (
-            format!("Flink {}", manifest.flink_version),
-            "serialized by the program",
-        ),
-        false => (
-            format!("{} key groups", manifest.max_parallelism),
-            "not described",
-        ),
+    let (layout, opaque) = if is_hosted(manifest) {
+        let version = &manifest.flink_version;
+        (format!("Flink {version}"), "serialized by the program")
+    } else {
+        let count = manifest.max_parallelism;
+        (format!("{count} key groups"), "not described")
     };
-    writeln!(
-        stdout(),
-        "{kind} {} of job {} ({}), {}, {layout}\n",
-        manifest.checkpoint_id,
-        manifest.job_name,
-        manifest.job_id,
-        time(manifest.created_ms),
-    )?;
+    let (id, job, job_id) = (manifest.checkpoint_id, &manifest.job_name, &manifest.job_id);
+    let created = time(manifest.created_ms);
     let mut shown = table(&[
         "OPERATOR", "KIND", "BYTES", "TABLE", "ROWS", "COLUMNS", "NAME",
     ]);
-    for operator in &reader.contents().operators {
+    for (operator, counts) in operators {
         let kind = match operator.detail.is_empty() {
             true => operator.kind.clone(),
             false => format!("{}, {}", operator.kind, operator.detail),
         };
-        let row = |table: String, rows: String, columns: String| {
-            [
-                operator.uid.clone(),
-                kind.clone(),
-                operator.bytes.to_string(),
-                table,
-                rows,
-                columns,
-                operator.name.clone(),
-            ]
+        let (uid, name, bytes) = (&*operator.uid, &operator.name, operator.bytes.to_string());
+        let mut add = |table: &str, rows: Option<u64>, columns: &str| {
+            let rows = rows.map_or("-".to_owned(), |rows| rows.to_string());
+            shown.add_row([uid, &kind, &bytes, table, &rows, columns, name]);
         };
         if operator.in_flight_rows > 0 {
-            let rows = operator.in_flight_rows.to_string();
-            shown.add_row(row("-".to_owned(), rows, "rows in flight".to_owned()));
+            add("-", Some(operator.in_flight_rows), "rows in flight");
         }
         if operator.tables.is_empty() && operator.bytes > 0 {
-            shown.add_row(row("-".to_owned(), "-".to_owned(), opaque.to_owned()));
+            add("-", None, opaque);
         }
-        for table in &operator.tables {
-            let rows = counts.next().flatten();
-            let rows = rows.map_or_else(|| "-".to_owned(), |rows| rows.to_string());
+        for (table, rows) in operator.tables.iter().zip(counts) {
             let columns = columns(&table.schema).into_iter();
-            let columns = columns.map(|(name, sql_type)| format!("{name} {sql_type}"));
-            let columns = columns.collect::<Vec<_>>().join(", ");
-            shown.add_row(row(table.name.clone(), rows, columns));
+            let mut columns = columns.map(|(name, sql_type)| format!("{name} {sql_type}"));
+            add(&table.name, *rows, &columns.join(", "));
         }
     }
-    writeln!(stdout(), "{shown}")
+    format!("{kind} {id} of job {job} ({job_id}), {created}, {layout}\n\n{shown}")
 }

@@ -15,14 +15,10 @@ const NAMED_SUBTASKS: usize = 4;
 pub fn lines(answer: &v1::GetJobResponse) -> Vec<String> {
     let job = answer.job.clone().unwrap_or_default();
     let state = state_name(job.state());
-    let restarts = if job.restarts == 1 {
-        "restart"
-    } else {
-        "restarts"
-    };
+    let plural = if job.restarts == 1 { "" } else { "s" };
     let mut lines = vec![
         format!(
-            "{}: {state}, attempt {}, {} {restarts}",
+            "{}: {state}, attempt {}, {} restart{plural}",
             job.name, job.attempt, job.restarts
         ),
         format!("job ID: {}", job.job_id),
@@ -96,10 +92,7 @@ fn watermark(source: &v1::SourceWatermark) -> Vec<String> {
         .map_or_else(|| "none yet".to_owned(), super::tables::watermark);
     let mut head = format!("watermark of {}: {value}", source.table);
     if source.stalled {
-        head.push_str(&format!(
-            ", stalled for {}",
-            format_duration(hold.stalled_ms)
-        ));
+        head += &format!(", stalled for {}", format_duration(hold.stalled_ms));
     }
     let place = subtask(source.subtask);
     let silent = format_duration(hold.split_silent_ms);

@@ -7,15 +7,10 @@ use weir_common::units::{format_amount, format_bytes, format_duration, format_pe
 use weir_proto::v1;
 use weir_status::job::subtask_state;
 
-use crate::output::listing::{fit, lines, table, time};
-
-const DEFAULT_COLUMNS: u16 = 80;
+use crate::output::listing::{fit, lines, table, time, utc};
 
 /// The tables that have rows.
 pub fn all(answer: &v1::GetJobResponse, columns: Option<usize>) -> Vec<String> {
-    let columns = columns
-        .and_then(|it| u16::try_from(it).ok())
-        .unwrap_or(DEFAULT_COLUMNS);
     let tables = [
         operators(answer, columns),
         load(answer),
@@ -33,15 +28,12 @@ pub fn watermark(ms: i64) -> String {
     match ms {
         i64::MIN => "-".to_owned(),
         i64::MAX => "end of input".to_owned(),
-        ms => arrow::temporal_conversions::timestamp_ms_to_datetime(ms).map_or_else(
-            || ms.to_string(),
-            |it| it.format("%Y-%m-%dT%H:%M:%SZ").to_string(),
-        ),
+        ms => utc(ms).unwrap_or_else(|| ms.to_string()),
     }
 }
 
 /// The operators of one vertex run together and are scaled together.
-fn operators(answer: &v1::GetJobResponse, columns: u16) -> Table {
+fn operators(answer: &v1::GetJobResponse, columns: Option<usize>) -> Table {
     let mut table = table(&["VERTEX", "OPERATOR", "PARALLELISM", "UID"]);
     for vertex in &answer.vertices {
         let kind = match (vertex.fixed_parallelism, vertex.own_parallelism) {
@@ -92,10 +84,8 @@ fn load(answer: &v1::GetJobResponse) -> Table {
 }
 
 fn source_lag(subtasks: &[v1::SubtaskActivity]) -> String {
-    let pending = subtasks
-        .iter()
-        .filter_map(|it| it.pending_records)
-        .reduce(u64::saturating_add);
+    let pending = subtasks.iter().filter_map(|it| it.pending_records);
+    let pending = pending.reduce(u64::saturating_add);
     let behind_ms = subtasks.iter().filter_map(|it| it.behind_ms).max();
     match (pending, behind_ms) {
         (Some(records), _) => format!("{} records", format_amount(records as f64)),
@@ -138,7 +128,7 @@ fn records(count: u64) -> String {
 }
 
 /// Subtask `n` of every vertex runs on the same task manager.
-fn task_managers(answer: &v1::GetJobResponse, columns: u16) -> Table {
+fn task_managers(answer: &v1::GetJobResponse, columns: Option<usize>) -> Table {
     let mut hosts: BTreeMap<&str, (BTreeSet<u32>, u64)> = BTreeMap::new();
     for info in answer.subtasks.iter().filter(|it| !it.address.is_empty()) {
         let status = info.status.unwrap_or_default();

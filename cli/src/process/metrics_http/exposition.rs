@@ -17,11 +17,7 @@ const PROGRAM_HELP: &str = "A metric of a Flink program.";
 
 /// The page of these series, ordered by name and labels.
 pub fn render(mut series: Vec<(Key, Value)>, now: Instant) -> String {
-    series.sort_by(|(a, _), (b, _)| {
-        a.name()
-            .cmp(b.name())
-            .then_with(|| a.labels().cmp(b.labels()))
-    });
+    series.sort_by(|(a, _), (b, _)| a.name().cmp(b.name()).then(a.labels().cmp(b.labels())));
     let mut page = String::new();
     for family in series.chunk_by(|(a, _), (b, _)| a.name() == b.name()) {
         let name = family[0].0.name();
@@ -66,11 +62,8 @@ fn write_family(
                 line(None, None, count.load(Ordering::Acquire) as f64 / divisor)
             }
             Value::Gauge(bits) => {
-                line(
-                    None,
-                    None,
-                    f64::from_bits(bits.load(Ordering::Acquire)) / divisor,
-                );
+                let value = f64::from_bits(bits.load(Ordering::Acquire));
+                line(None, None, value / divisor);
             }
             Value::Summary(summary) => {
                 let reading = summary.read(now);

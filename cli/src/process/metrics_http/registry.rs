@@ -5,11 +5,12 @@
 //! to it, so it ends with the subtask, reader or leadership that it describes.
 
 use std::collections::{HashMap, HashSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use metrics::atomics::AtomicU64;
 use metrics::{Counter, Gauge, Histogram, Key, KeyName, Metadata, Recorder, SharedString, Unit};
+use parking_lot::Mutex;
 use weir_common::metric_names::{JOB_INFO, JOBS};
 
 use super::summary::Summary;
@@ -51,15 +52,13 @@ pub struct Registry {
 impl Registry {
     /// All series, in no particular order.
     pub fn snapshot(&self) -> Vec<(Key, Value)> {
-        let all = self.lock();
-        all.iter()
-            .map(|(key, series)| (key.clone(), series.value.clone()))
-            .collect()
+        let copy = |(key, series): (&Key, &Series)| (key.clone(), series.value.clone());
+        self.series.lock().iter().map(copy).collect()
     }
 
     /// Removes the transient series that have been unused for [`LINGER`].
     pub fn expire(&self, now: Instant) {
-        let mut all = self.lock();
+        let mut all = self.series.lock();
         let held_infos = all
             .iter()
             .filter(|(key, it)| key.name() == JOB_INFO && it.value.is_held());
@@ -79,17 +78,13 @@ impl Registry {
     }
 
     fn register(&self, key: &Key, new: impl FnOnce() -> Value) -> Value {
-        let mut all = self.lock();
+        let mut all = self.series.lock();
         let series = all.entry(key.clone()).or_insert_with(|| Series {
             value: new(),
             unused_since: None,
         });
         series.unused_since = None;
         series.value.clone()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, HashMap<Key, Series>> {
-        self.series.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -100,10 +95,8 @@ fn job_of(key: &Key) -> Option<&str> {
 
 /// The job counts are only true for as long as the leader keeps setting them.
 fn is_transient(key: &Key) -> bool {
-    key.name() == JOBS
-        || key
-            .labels()
-            .any(|label| TRANSIENT_LABELS.contains(&label.key()))
+    let mut labels = key.labels();
+    key.name() == JOBS || labels.any(|label| TRANSIENT_LABELS.contains(&label.key()))
 }
 
 /// HELP texts come from `metric_names`, so descriptions are ignored.

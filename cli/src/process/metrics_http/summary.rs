@@ -1,10 +1,10 @@
 //! The storage of a Prometheus summary: totals, and recent observations for the quantiles.
 
 use std::collections::VecDeque;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use metrics::HistogramFn;
+use parking_lot::Mutex;
 
 const QUANTILES: [f64; 7] = [0.0, 0.5, 0.9, 0.95, 0.99, 0.999, 1.0];
 const WINDOW: Duration = Duration::from_secs(60);
@@ -32,21 +32,17 @@ pub struct Reading {
 
 impl Summary {
     pub fn read(&self, now: Instant) -> Reading {
-        let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let recent = all
-            .recent
-            .iter()
-            .filter(|(at, _)| now.saturating_duration_since(*at) < WINDOW);
+        let all = self.0.lock();
+        let is_recent = |(at, _): &&(Instant, f64)| now.saturating_duration_since(*at) < WINDOW;
+        let recent = all.recent.iter().filter(is_recent);
         let mut values: Vec<f64> = recent.map(|(_, value)| *value).collect();
         let (sum, count) = (all.sum, all.count);
         drop(all);
         values.sort_by(f64::total_cmp);
         let quantiles = QUANTILES.map(|quantile| {
             let rank = (quantile * values.len() as f64).ceil() as usize;
-            (
-                quantile,
-                values.get(rank.saturating_sub(1)).copied().unwrap_or(0.0),
-            )
+            let value = values.get(rank.saturating_sub(1));
+            (quantile, value.copied().unwrap_or(0.0))
         });
         Reading {
             quantiles,
@@ -58,7 +54,7 @@ impl Summary {
 
 impl HistogramFn for Summary {
     fn record(&self, value: f64) {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.0.lock();
         all.sum += value;
         all.count += 1;
         if all.recent.len() == OBSERVATIONS {

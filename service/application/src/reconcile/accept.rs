@@ -19,6 +19,7 @@ use super::uncertain::{choice_of_state, uncertain_checkpoint};
 use super::{
     Command, RecordExt as _, Refusal, Request, VersionExt as _, check_owned, stored_plan_refusal,
 };
+use crate::spec::nonzero;
 pub use backfill::check_no_backfill;
 pub use precondition::check_precondition;
 
@@ -63,12 +64,7 @@ pub fn accept(
     };
     let operation = match intake.answer()? {
         Answer::Queue(progress) => intake.begin(*progress)?,
-        Answer::Existing(id) => intake
-            .draft
-            .operations
-            .iter()
-            .find(|operation| operation.id == id)
-            .cloned(),
+        Answer::Existing(id) => intake.operation(id),
         Answer::Nothing => None,
     };
     intake.draft.keep_versions_increasing(now_ms);
@@ -372,7 +368,11 @@ impl Intake<'_> {
             let mut only = only.clone();
             self.draft.store_only(&mut only, self.now_ms);
         }
-        Ok(self.draft.operations.iter().find(|it| it.id == id).cloned())
+        Ok(self.operation(id))
+    }
+
+    fn operation(&self, id: u64) -> Option<v1::ApplicationOperation> {
+        self.draft.operations.iter().find(|it| it.id == id).cloned()
     }
 
     /// See `ApplicationSummary.restore`.
@@ -441,10 +441,7 @@ impl Intake<'_> {
                 _ => shortened(&self.reason(&progress)),
             },
             from_version: current,
-            to_version: match progress.version {
-                0 => current,
-                version => version,
-            },
+            to_version: nonzero(progress.version).unwrap_or(current),
             snapshot: progress.snapshot.clone(),
             ..Default::default()
         };

@@ -51,8 +51,8 @@ impl Pass<'_> {
             Operation::Snapshot(SnapshotStep::Await) => {
                 if !self.is_capturing(progress) {
                     self.finish(progress);
-                } else if let Some(successor) = self.gives_way_to(progress) {
-                    self.supersede(progress, successor);
+                } else {
+                    self.give_way_if_stuck(progress);
                 }
             }
             Operation::DeleteSnapshot => self.delete_snapshot(progress),

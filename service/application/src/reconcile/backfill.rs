@@ -59,10 +59,8 @@ impl<'a> Pass<'a> {
         self.draft.state.replay = None;
         let last_round = job.and_then(|job| job.last_round);
         if let Some((job, round)) = job.zip(last_round)
-            && job
-                .checkpoints
-                .last()
-                .is_some_and(|last| last.checkpoint_id >= round.first_checkpoint_id)
+            && let Some(last) = job.checkpoints.last()
+            && last.checkpoint_id >= round.first_checkpoint_id
         {
             return self.adopt_replay(&replay, job);
         }
@@ -140,10 +138,8 @@ impl<'a> Pass<'a> {
             _ => return,
         };
         let running = self.job().and_then(|job| job.graph.as_ref());
-        progress.slots = slots_of(&graph)
-            + running
-                .filter(|_| self.draft.state.job_active)
-                .map_or(0, slots_of);
+        let running = running.filter(|_| self.draft.state.job_active);
+        progress.slots = slots_of(&graph) + running.map_or(0, slots_of);
         match self.want_in_time(self.reservation(progress), since_ms) {
             Outcome::Pending(_) => return,
             Outcome::Failed(error) => {
@@ -219,18 +215,15 @@ impl<'a> Pass<'a> {
             if round_ms < self.world.limits.stop_timeout_ms {
                 return;
             }
-            if self
+            let failures = self
                 .job_restarts()
-                .saturating_sub(replay.recovered_restarts)
-                >= REPLAY_FAILURES_MAX
-            {
+                .saturating_sub(replay.recovered_restarts);
+            if failures >= REPLAY_FAILURES_MAX {
                 let error = format!(
                     "the running version keeps failing, so no checkpoint matches its sinks; remove the cause, or stop the application and {ACCEPT_INEXACT}"
                 );
-                return self.abandon(
-                    progress,
-                    &failure(error).marking(Action::AcceptInexact.worded(ACCEPT_INEXACT)),
-                );
+                let remedy = Action::AcceptInexact.worded(ACCEPT_INEXACT);
+                return self.abandon(progress, &failure(error).marking(remedy));
             }
         } else if round_ms <= SHORT_ROUND_MS || has_levelled_off {
             return self.enter_stop(progress, Step::CutOver);
@@ -248,10 +241,8 @@ impl<'a> Pass<'a> {
     /// After a failure, a job repeats up to one checkpoint interval. Until it has, its sinks have rows from beyond its positions,
     /// which a replay of it would not delete.
     fn has_recovered(&self, replay: &v1::ReplayProgress) -> bool {
-        let needed_ms = self
-            .job()
-            .and_then(|job| job.graph.as_ref())
-            .map_or(GRACE_MS, recovery_ms);
+        let graph = self.job().and_then(|job| job.graph.as_ref());
+        let needed_ms = graph.map_or(GRACE_MS, recovery_ms);
         replay.steady_since_ms > 0 && self.world.now_ms - replay.steady_since_ms >= needed_ms
     }
 
@@ -287,11 +278,8 @@ impl<'a> Pass<'a> {
             if let Some(replay) = &mut self.draft.state.replay {
                 replay.steady_since_ms = 0;
             }
-            return self.enter(
-                progress,
-                Step::Replay,
-                "replaying further, because the job did not stop at a checkpoint",
-            );
+            let description = "replaying further, because the job did not stop at a checkpoint";
+            return self.enter(progress, Step::Replay, description);
         }
         let job_id = self.job_id();
         self.want(Effect::Suspend {
@@ -360,12 +348,8 @@ impl<'a> Pass<'a> {
 
 /// How long a job takes to repeat the input that it had read after its last checkpoint.
 fn recovery_ms(graph: &v1::JobGraph) -> i64 {
-    GRACE_MS.saturating_add_unsigned(
-        graph
-            .checkpoint
-            .as_ref()
-            .map_or(0, |config| config.interval_ms),
-    )
+    let config = graph.checkpoint.as_ref();
+    GRACE_MS.saturating_add_unsigned(config.map_or(0, |config| config.interval_ms))
 }
 
 /// Whether sinks may have rows from beyond the last checkpoint of these ended jobs, which are ordered newest first.

@@ -107,12 +107,8 @@ impl Pass<'_> {
         if let Some(point) = self.draft.state.resume.clone()
             && self.draft.snapshot_mut(&progress.snapshot).is_none()
         {
-            self.add_capture(
-                progress.operation_id,
-                &progress.snapshot,
-                Trigger::Stop,
-                point,
-            );
+            let (id, name) = (progress.operation_id, &progress.snapshot);
+            self.add_capture(id, name, Trigger::Stop, point);
         }
     }
 

@@ -68,17 +68,12 @@ pub fn apply(
 /// Whether the record refers to the job or to its checkpoints.
 pub fn needs_job(record: &v1::ApplicationRecord, job_id: &str) -> bool {
     let state = record.state();
-    let mut points = state
-        .resume
-        .iter()
-        .chain(&state.started_from)
-        .chain(&state.replaced);
     state.job_id == job_id
         || state
             .replay
             .as_ref()
             .is_some_and(|replay| replay.job_id == job_id)
-        || points.any(|point| point.job_id == job_id)
+        || super::record::points(state).any(|point| point.job_id == job_id)
         || state.captures.iter().any(|it| it.job_id == job_id)
 }
 

@@ -8,7 +8,7 @@ use weir_proto::v1::application_snapshot::{Status as SnapshotStatus, Trigger};
 use weir_proto::v1::operation_progress::Step;
 use weir_proto::v1::snapshot_operation::Kind as SnapshotKind;
 
-use super::{RecordExt as _, change, layout, metadata, record};
+use super::{RecordExt as _, Refusal, change, layout, metadata, record};
 use crate::spec::SpecExt as _;
 
 /// Errors and reasons are cut to this length, which bounds the size of a record.
@@ -63,6 +63,14 @@ impl Draft {
 
     pub fn spec(&self, number: u64) -> Option<&v1::ApplicationSpec> {
         self.version(number)?.spec.as_ref()
+    }
+
+    /// The state that a job would start from, while none is active.
+    pub fn restore_point(
+        &self,
+        restore: &v1::Restore,
+    ) -> Result<Option<v1::RestorePoint>, Refusal> {
+        record::resolve(&self.name, &self.state, &self.snapshots, restore, None)
     }
 
     pub fn snapshot_mut(&mut self, name: &str) -> Option<&mut v1::ApplicationSnapshot> {
@@ -224,10 +232,8 @@ impl Draft {
             SnapshotKind::Create | SnapshotKind::Unspecified => "create",
         };
         self.state.last_snapshot_operation += 1;
-        let (id, number) = (
-            layout::id(&self.state.directory),
-            self.state.last_snapshot_operation,
-        );
+        let id = layout::id(&self.state.directory);
+        let number = self.state.last_snapshot_operation;
         v1::SnapshotOperation {
             id: format!("{prefix}-{id}-{number}"),
             kind: kind.into(),

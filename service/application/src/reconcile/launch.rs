@@ -10,7 +10,7 @@ use weir_proto::v1::restore::Kind as RestoreKind;
 
 use super::draft::shortened;
 use super::uncertain::settle_uncertainty;
-use super::world::{GRACE_MS, Pass, failure};
+use super::world::{GRACE_MS, Pass, failure, has_recovered};
 use super::{Effect, Outcome, record};
 use crate::spec::SpecExt as _;
 
@@ -22,24 +22,11 @@ const FIRST_ROWS_MS: i64 = 500;
 impl Pass<'_> {
     pub(super) fn enter_launch(&mut self, progress: &mut v1::OperationProgress) {
         self.apply_repair(progress);
-        let (state, restore) = (
-            &self.draft.state,
-            progress.restore.clone().unwrap_or_default(),
-        );
-        let chosen = record::resolve(
-            &self.draft.name,
-            state,
-            &self.draft.snapshots,
-            &restore,
-            None,
-        )
-        .ok()
-        .flatten()
-        .map(|point| point.path);
-        let replaces_state = state
-            .resume
-            .as_ref()
-            .is_some_and(|latest| Some(&latest.path) != chosen.as_ref());
+        let restore = progress.restore.clone().unwrap_or_default();
+        let chosen = self.draft.restore_point(&restore).ok().flatten();
+        let chosen = chosen.map(|point| point.path);
+        let latest = self.draft.state.resume.as_ref();
+        let replaces_state = latest.is_some_and(|latest| Some(&latest.path) != chosen.as_ref());
         if replaces_state || !matches!(progress.kind(), Kind::Start | Kind::Create) {
             self.capture_checkpoint(progress, Trigger::Update);
         }
@@ -55,13 +42,7 @@ impl Pass<'_> {
     pub(super) fn launch(&mut self, progress: &mut v1::OperationProgress) {
         debug_assert!(!self.draft.state.job_active);
         let restore = progress.restore.clone().unwrap_or_default();
-        let point = record::resolve(
-            &self.draft.name,
-            &self.draft.state,
-            &self.draft.snapshots,
-            &restore,
-            None,
-        );
+        let point = self.draft.restore_point(&restore);
         let outcome = match (point, self.prepare(progress, restore)) {
             (Ok(point), Outcome::Prepared { graph, ledgers }) => {
                 let path = point.as_ref().map_or("", |point| &point.path);
@@ -86,8 +67,8 @@ impl Pass<'_> {
         };
         if let Outcome::Failed(error) = outcome {
             self.fail_launch(progress, &error);
-        } else if let Some(successor) = self.gives_way_to(progress) {
-            self.supersede(progress, successor);
+        } else {
+            self.give_way_if_stuck(progress);
         }
     }
 
@@ -119,7 +100,7 @@ impl Pass<'_> {
         let checkpoints = graph
             .checkpoint
             .as_ref()
-            .is_some_and(|it| it.interval_ms > 0);
+            .is_some_and(|config| config.interval_ms > 0);
         let rolls_back = self.is_automatic_move(progress)
             || spec.is_some_and(|spec| spec.rolls_back_automatically());
         if !checkpoints || !rolls_back {
@@ -140,10 +121,8 @@ impl Pass<'_> {
             });
         }
         self.enter_profile(&graph.profile);
-        if let Some(savepoint) = graph
-            .hosted
-            .as_mut()
-            .and_then(|job| job.flink_savepoint.as_mut())
+        if let Some(job) = &mut graph.hosted
+            && let Some(savepoint) = &mut job.flink_savepoint
         {
             savepoint.path.clone_from(&path);
         }
@@ -171,12 +150,11 @@ impl Pass<'_> {
         }
         state.started_from = point;
         self.submission = Some((job, delay_ms));
-        let description = match progress.on_probation {
-            true => format!(
-                "waiting for the first checkpoint of version {}",
-                progress.version
-            ),
-            false => "waiting for the job to run".to_owned(),
+        let version = progress.version;
+        let description = if progress.on_probation {
+            format!("waiting for the first checkpoint of version {version}")
+        } else {
+            "waiting for the job to run".to_owned()
         };
         self.enter(progress, Step::Await, &description);
     }
@@ -219,10 +197,7 @@ impl Pass<'_> {
             && !progress.background
             && !self.draft.has_error(progress.operation_id)
             && self.successor().is_none();
-        let has_recovered = self.job().is_some_and(|job| {
-            (job.checkpoints.last()).is_some_and(|last| last.completed_ms >= job.restarted_ms)
-        });
-        let is_unproved = if has_recovered {
+        let is_unproved = if self.job().is_some_and(has_recovered) {
             self.job_restarts() == 0 && self.world.running_ms < FIRST_ROWS_MS
         } else {
             self.world.running_ms < GRACE_MS

@@ -111,11 +111,8 @@ pub fn snapshot(directory: &str, operation: u64, name: &str, failed_tries: u32) 
 
 /// Where the snapshot at `path` goes after so many changes of the profile.
 pub(super) fn moved_snapshot(home: &str, path: &str, changes: u32) -> String {
-    format!(
-        "{}/p{changes}-{}",
-        snapshots(home),
-        snapshot_identity(path).1
-    )
+    let (_, name) = snapshot_identity(path);
+    format!("{}/p{changes}-{name}", snapshots(home))
 }
 
 /// The parts of a snapshot's path that a move keeps: `NAME-ID` and `OPERATION-NAME`.
@@ -142,11 +139,8 @@ pub fn contains(directory: &str, location: &str) -> bool {
 /// Equal for all spellings of a location.
 pub fn segments(location: &str) -> Vec<&str> {
     let (scheme, path) = location.split_once("://").unwrap_or(("file", location));
-    let mut segments = vec![if scheme.starts_with("s3") {
-        "s3"
-    } else {
-        scheme
-    }];
+    let is_s3 = scheme.starts_with("s3");
+    let mut segments = vec![if is_s3 { "s3" } else { scheme }];
     for segment in path.split('/') {
         match segment {
             "" | "." | "_metadata" => {}

@@ -31,11 +31,8 @@ impl Draft {
     pub(super) fn change_metadata(&mut self, change: &MetadataChange) -> Result<(), Refusal> {
         if change.snapshot.is_empty() {
             let annotations = &mut self.state.annotations;
-            edit(
-                annotations,
-                &change.set_annotations,
-                &change.remove_annotations,
-            );
+            let (set, remove) = (&change.set_annotations, &change.remove_annotations);
+            edit(annotations, set, remove);
             check_annotations(annotations)?;
             edit(&mut self.state.tags, &change.set_tags, &change.remove_tags);
             return check_tags(&self.state.tags);

@@ -71,23 +71,16 @@ pub fn recovered(
             first.set_step(Step::Launch);
         }
         let id = first.operation_id;
-        draft.note(
-            id,
-            "continuing after the loss of the cluster, which has cancelled its jobs",
-            now_ms,
-        );
+        let note = "continuing after the loss of the cluster, which has cancelled its jobs";
+        draft.note(id, note, now_ms);
     }
     if !may_run {
-        draft.cancel_all_but_deletion(
-            "cancelled by a recovery that leaves the application stopped",
-            now_ms,
-        );
+        let reason = "cancelled by a recovery that leaves the application stopped";
+        draft.cancel_all_but_deletion(reason, now_ms);
         draft.state.set_desired_state(v1::DesiredState::Stopped);
     } else if draft.state.job_active && draft.state.desired_state() == v1::DesiredState::Running {
-        repeat_launch(
-            &mut draft,
-            job.is_some_and(|job| !job.checkpoints.is_empty()),
-        );
+        let has_checkpoint = job.is_some_and(|job| !job.checkpoints.is_empty());
+        repeat_launch(&mut draft, has_checkpoint);
         let state = &mut draft.state;
         let running = v1::Fallback {
             without_profile: false,
@@ -96,10 +89,8 @@ pub fn recovered(
             parallelism: state.parallelism,
         };
         // The update would have noted this when it stopped the job.
-        let update = state
-            .queue
-            .iter_mut()
-            .find(|progress| changes_job(progress.kind()) && !progress.background);
+        let mut queue = state.queue.iter_mut();
+        let update = queue.find(|progress| changes_job(progress.kind()) && !progress.background);
         if let Some(update) =
             update.filter(|update| ![0, running.version].contains(&update.version))
         {
@@ -156,10 +147,8 @@ fn repeat_launch(draft: &mut Draft, has_checkpoint: bool) {
     restore.allow_non_restored_state |=
         (state.started_from.as_ref()).is_some_and(|point| point.allow_non_restored_state);
     if restore.kind() == RestoreKind::Unspecified && chosen != path(&state.resume) {
-        let snapshot = draft
-            .snapshots
-            .iter()
-            .find(|snapshot| Some(&snapshot.path) == chosen.as_ref());
+        let mut snapshots = draft.snapshots.iter();
+        let snapshot = snapshots.find(|snapshot| Some(&snapshot.path) == chosen.as_ref());
         let (kind, source) = match (snapshot, chosen) {
             (Some(snapshot), _) => (RestoreKind::Snapshot, snapshot.name.clone()),
             (None, Some(path)) => (RestoreKind::Savepoint, path),
@@ -175,34 +164,20 @@ pub fn relocate(backup: &mut v1::ApplicationBackup, directory: &str) {
     let record = backup.record.get_or_insert_default();
     let state = record.state.get_or_insert_default();
     let former = std::mem::replace(&mut state.directory, directory.to_owned());
-    let mut locations: Vec<&mut String> = record
-        .snapshots
-        .iter_mut()
-        .map(|snapshot| &mut snapshot.path)
-        .collect();
-    locations.extend(
-        state
-            .resume
-            .iter_mut()
-            .chain(&mut state.started_from)
-            .chain(&mut state.replaced)
-            .map(|point| &mut point.path),
-    );
-    locations.extend(
-        state
-            .captures
-            .iter_mut()
-            .map(|capture| &mut capture.checkpoint),
-    );
+    let snapshots = record.snapshots.iter_mut();
+    let mut locations = Vec::from_iter(snapshots.map(|snapshot| &mut snapshot.path));
+    let points = [
+        &mut state.resume,
+        &mut state.started_from,
+        &mut state.replaced,
+    ];
+    locations.extend(points.into_iter().flatten().map(|point| &mut point.path));
+    let captures = state.captures.iter_mut();
+    locations.extend(captures.map(|capture| &mut capture.checkpoint));
     locations.extend(state.garbage.iter_mut().map(|garbage| &mut garbage.path));
-    let queued = state
-        .queue
-        .iter_mut()
-        .filter_map(|progress| progress.restore.as_mut());
-    for restore in queued
-        .chain(&mut state.pending_restore)
-        .chain(&mut state.requested_restore)
-    {
+    let queued = state.queue.iter_mut().map(|progress| &mut progress.restore);
+    let chosen = [&mut state.pending_restore, &mut state.requested_restore];
+    for restore in queued.chain(chosen).flatten() {
         if restore.kind() == v1::restore::Kind::Savepoint {
             locations.push(&mut restore.source);
         }
@@ -214,20 +189,11 @@ pub fn relocate(backup: &mut v1::ApplicationBackup, directory: &str) {
             &mut job.from_savepoint,
             &mut job.restored_from,
         ]);
-        locations.extend(
-            job.checkpoints
-                .iter_mut()
-                .map(|checkpoint| &mut checkpoint.path),
-        );
+        locations.extend(job.checkpoints.iter_mut().map(|taken| &mut taken.path));
     }
-    let (own, root) = (
-        layout::segments(&former),
-        layout::segments(layout::root(&former)),
-    );
-    for location in locations
-        .into_iter()
-        .filter(|location| !location.is_empty())
-    {
+    let own = layout::segments(&former);
+    let root = layout::segments(layout::root(&former));
+    for location in locations.into_iter().filter(|path| !path.is_empty()) {
         let segments = layout::segments(location);
         let moved = |from: &[&str], to: &str| {
             Some(format!("{to}/{}", segments.strip_prefix(from)?.join("/")))

@@ -39,11 +39,7 @@ impl Draft {
             to.clone_into(&mut point.path);
             point.job_id.clear();
         }
-        for snapshot in self
-            .snapshots
-            .iter_mut()
-            .filter(|snapshot| snapshot.path == from)
-        {
+        for snapshot in self.snapshots.iter_mut().filter(|known| known.path == from) {
             to.clone_into(&mut snapshot.path);
         }
     }
@@ -97,10 +93,8 @@ impl Pass<'_> {
     /// The code that is copied into another profile is deleted unless the application enters that profile.
     pub(super) fn expect_code_in(&mut self, profile: &str) {
         if profile != self.draft.state.profile {
-            self.discard_once(&layout::code(&layout::home(
-                &self.draft.state.directory,
-                profile,
-            )));
+            let home = layout::home(&self.draft.state.directory, profile);
+            self.discard_once(&layout::code(&home));
         }
     }
 
@@ -132,11 +126,8 @@ impl Pass<'_> {
     pub(super) fn abandon_move(&mut self, snapshot: &str) {
         if self.draft.is_in_former_home(snapshot) {
             let changes = self.draft.state.profile_changes;
-            self.discard_late(layout::moved_snapshot(
-                &self.draft.home(),
-                snapshot,
-                changes,
-            ));
+            let copy = layout::moved_snapshot(&self.draft.home(), snapshot, changes);
+            self.discard_late(copy);
         }
     }
 
@@ -184,7 +175,7 @@ impl Pass<'_> {
         let is_launching = state
             .queue
             .first()
-            .is_some_and(|progress| progress.step() != Step::Remove);
+            .is_some_and(|first| first.step() != Step::Remove);
         let is_copy =
             path.ends_with(&layout::code("")) || layout::root(path).ends_with(&layout::moved(""));
         is_copy && (is_launching || state.started_from.is_some())
@@ -192,13 +183,7 @@ impl Pass<'_> {
 
     /// The copy is deleted as soon as nothing starts from it.
     fn discard_once(&mut self, path: &str) {
-        if !self
-            .draft
-            .state
-            .garbage
-            .iter()
-            .any(|garbage| garbage.path == path)
-        {
+        if !(self.draft.state.garbage.iter()).any(|garbage| garbage.path == path) {
             self.discard(path.to_owned(), 0);
         }
     }
@@ -206,10 +191,8 @@ impl Pass<'_> {
     pub(super) fn follow_profile(&mut self) {
         let state = &self.draft.state;
         // Standalone snapshots without an application have no version.
-        let named = self
-            .draft
-            .spec(state.version)
-            .map_or(&state.profile, |spec| &spec.profile);
+        let spec = self.draft.spec(state.version);
+        let named = spec.map_or(&state.profile, |spec| &spec.profile);
         let profile = effective_profile(named, self.world.has_profiles).to_owned();
         if !state.queue.is_empty() || !state.captures.is_empty() {
             return;
@@ -286,10 +269,9 @@ impl Pass<'_> {
                 .iter()
                 .any(|snapshot| layout::is_same(&snapshot.path, path))
         };
-        if let Some(point) = state
-            .resume
-            .as_ref()
-            .filter(|point| !state.job_active && !is_listed(&point.path))
+        if let Some(point) = &state.resume
+            && !state.job_active
+            && !is_listed(&point.path)
         {
             let to = format!("{}/p{changes}.{}", layout::moved(&home), point.created_ms);
             moves.push((point.path.clone(), to, false));

@@ -117,11 +117,8 @@ impl RecordExt for v1::ApplicationRecord {
     }
 
     fn is_removing(&self) -> bool {
-        let step = self
-            .state()
-            .queue
-            .first()
-            .map(|progress| (progress.kind(), progress.step()));
+        let first = self.state().queue.first();
+        let step = first.map(|progress| (progress.kind(), progress.step()));
         step == Some((Kind::Delete, v1::operation_progress::Step::Remove))
             || (self.is_remainder() && self.snapshots.is_empty())
     }
@@ -162,19 +159,13 @@ impl RecordExt for v1::ApplicationRecord {
     }
 
     fn was_deployed(&self, version: u64) -> bool {
-        let mut tries = self
-            .operations
-            .iter()
-            .filter(|operation| {
-                operation.to_version == version
-                    && changes_job(operation.kind())
-                    && operation.kind() != Kind::Stop
-            })
-            .peekable();
-        tries.peek().is_none()
-            || tries.any(|operation| {
-                operation.status() == v1::application_operation::Status::Successful
-            })
+        let tries = self.operations.iter().filter(|operation| {
+            operation.to_version == version
+                && changes_job(operation.kind())
+                && operation.kind() != Kind::Stop
+        });
+        let statuses = Vec::from_iter(tries.map(|operation| operation.status()));
+        statuses.is_empty() || statuses.contains(&v1::application_operation::Status::Successful)
     }
 
     fn may_have_run(&self, version: u64) -> bool {
@@ -203,10 +194,8 @@ impl RecordExt for v1::ApplicationRecord {
     fn profiles(&self) -> impl Iterator<Item = &str> {
         let state = self.state();
         let queued = state.queue.iter().flat_map(|progress| {
-            [
-                progress.version,
-                progress.fallback.unwrap_or_default().version,
-            ]
+            let fallback = progress.fallback.unwrap_or_default();
+            [progress.version, fallback.version]
         });
         let specs = queued
             .chain([state.version])
@@ -254,15 +243,15 @@ pub(super) fn target_number(state: &v1::ApplicationState) -> u64 {
         .unwrap_or(state.version)
 }
 
+pub(super) fn points(state: &v1::ApplicationState) -> impl Iterator<Item = &v1::RestorePoint> {
+    let points = [&state.resume, &state.started_from, &state.replaced];
+    points.into_iter().flatten()
+}
+
 pub(super) fn start_locations<'a>(
     state: &'a v1::ApplicationState,
     snapshots: &'a [v1::ApplicationSnapshot],
 ) -> impl Iterator<Item = &'a str> {
-    let points = state
-        .resume
-        .iter()
-        .chain(&state.started_from)
-        .chain(&state.replaced);
     let queued = state
         .queue
         .iter()
@@ -278,12 +267,9 @@ pub(super) fn start_locations<'a>(
                 .map(|snapshot| &snapshot.path),
             _ => None,
         });
-    let copied = state
-        .captures
-        .iter()
-        .map(|capture| &capture.checkpoint)
-        .filter(|path| !path.is_empty());
-    points
+    let copied = state.captures.iter().map(|capture| &capture.checkpoint);
+    let copied = copied.filter(|path| !path.is_empty());
+    points(state)
         .map(|point| &point.path)
         .chain(chosen)
         .chain(copied)
@@ -296,7 +282,8 @@ pub(super) fn changes_job(kind: Kind) -> bool {
     !matches!(kind, Kind::Snapshot | Kind::DeleteSnapshot)
 }
 
-pub(super) fn is_latest(restore: &v1::Restore) -> bool {
+/// Whether it asks for the application's own newest state.
+pub fn is_latest(restore: &v1::Restore) -> bool {
     matches!(
         restore.kind(),
         RestoreKind::Unspecified | RestoreKind::Latest
@@ -366,10 +353,8 @@ pub(super) fn resolve(
             return Err(Refusal::Invalid("the savepoint path is empty".to_owned()));
         }
         RestoreKind::Savepoint => {
-            let own = state
-                .resume
-                .clone()
-                .filter(|point| layout::is_same(&point.path, &restore.source));
+            let own = state.resume.clone();
+            let own = own.filter(|point| layout::is_same(&point.path, &restore.source));
             own.or(Some(v1::RestorePoint {
                 path: restore.source.clone(),
                 ..Default::default()

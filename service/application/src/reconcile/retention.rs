@@ -30,16 +30,9 @@ impl Pass<'_> {
         self.prune_operations(true);
         self.prune_operations(false);
         // A version that may still be rolled back does not decide.
-        let is_settled = self
-            .draft
-            .state
-            .queue
-            .iter()
-            .all(|progress| progress.fallback.is_none());
-        let spec = self
-            .draft
-            .spec(self.draft.state.version)
-            .filter(|_| is_settled);
+        let state = &self.draft.state;
+        let is_settled = state.queue.iter().all(|queued| queued.fallback.is_none());
+        let spec = self.draft.spec(state.version).filter(|_| is_settled);
         if let Some(kept) = spec.map(|spec| spec.snapshots_kept() as usize) {
             self.prune_snapshots(&[Trigger::Schedule], kept);
         }

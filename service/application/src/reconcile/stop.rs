@@ -121,11 +121,8 @@ impl Pass<'_> {
     }
 
     pub(super) fn await_final_snapshot(&mut self, progress: &mut v1::OperationProgress) {
-        match self
-            .draft
-            .snapshot_mut(&progress.snapshot)
-            .map(|snapshot| snapshot.status())
-        {
+        let snapshot = self.draft.snapshot_mut(&progress.snapshot);
+        match snapshot.map(|snapshot| snapshot.status()) {
             Some(SnapshotStatus::Ready) => self.enter_remove(progress),
             Some(SnapshotStatus::Creating) if !self.is_overdue(progress.step_started_ms) => {}
             _ => self.fail(

@@ -10,8 +10,7 @@ use weir_proto::v1::restore::Kind as RestoreKind;
 
 use super::record::{VersionExt as _, is_latest};
 use super::versions::plan_of;
-use super::world::failure;
-use super::world::{GRACE_MS, Pass, slots_of};
+use super::world::{GRACE_MS, Pass, failure, has_recovered, slots_of};
 use super::{Effect, Outcome, PlannedVersion, stored_plan_refusal};
 use crate::spec::SpecExt as _;
 
@@ -26,16 +25,10 @@ impl Pass<'_> {
             operation.from_version = if is_new { 0 } else { current };
             operation.to_version = version;
         });
-        if let Some(job) = self
-            .job()
-            .filter(|_| is_active && version != current && progress.kind() != Kind::Rollback)
-        {
-            let has_recovered = job
-                .checkpoints
-                .last()
-                .is_some_and(|last| last.completed_ms >= job.restarted_ms);
-            self.draft
-                .rate_current_version(job.restarts == 0 || has_recovered);
+        let leaves_job = is_active && version != current && progress.kind() != Kind::Rollback;
+        if let Some(job) = self.job().filter(|_| leaves_job) {
+            let has_worked = job.restarts == 0 || has_recovered(job);
+            self.draft.rate_current_version(has_worked);
         }
         if !is_active && progress.no_start {
             if progress.repair.is_some() {
@@ -54,10 +47,8 @@ impl Pass<'_> {
     /// A job that a user starts gets a fresh plan of a Flink program, as on MSF. main() may read credentials, and Flink's planner
     /// draws the prefix of a sink's file names in it.
     fn reruns_main(&self, progress: &v1::OperationProgress) -> bool {
-        let (state, restore) = (
-            &self.draft.state,
-            progress.restore.clone().unwrap_or_default(),
-        );
+        let state = &self.draft.state;
+        let restore = progress.restore.clone().unwrap_or_default();
         let version = self.draft.version(progress.version);
         let is_program = version.is_some_and(|version| !version.program_sha256.is_empty());
         let has_earlier_plan = match progress.kind() {
@@ -96,11 +87,7 @@ impl Pass<'_> {
                 }
                 self.fail(progress, &error);
             }
-            _ => {
-                if let Some(successor) = self.gives_way_to(progress) {
-                    self.supersede(progress, successor);
-                }
-            }
+            _ => self.give_way_if_stuck(progress),
         }
     }
 
@@ -165,11 +152,8 @@ impl Pass<'_> {
         if progress.in_place && progress.parallelism == self.draft.state.parallelism {
             return self.keep_job(progress);
         }
-        self.enter(
-            progress,
-            Step::Check,
-            &format!("checking version {version}"),
-        );
+        let description = format!("checking version {version}");
+        self.enter(progress, Step::Check, &description);
     }
 
     fn keeps_plan(&self, progress: &v1::OperationProgress) -> bool {
@@ -199,12 +183,7 @@ impl Pass<'_> {
         let graph = match self.prepare(progress, restore) {
             Outcome::Prepared { graph, .. } => graph,
             Outcome::Failed(error) => return self.fail(progress, &error),
-            _ => {
-                if let Some(successor) = self.gives_way_to(progress) {
-                    self.supersede(progress, successor);
-                }
-                return;
-            }
+            _ => return self.give_way_if_stuck(progress),
         };
         progress.slots = slots_of(&graph);
         progress.slot_bytes = Need::of(&graph).slot_bytes;

@@ -139,6 +139,13 @@ pub(super) fn failure(message: impl Into<String>) -> Problem {
     Problem::new(ErrorCode::OperationFailed, message)
 }
 
+/// Whether the job has completed a checkpoint since its last restart.
+pub(super) fn has_recovered(job: &v1::JobRecord) -> bool {
+    job.checkpoints
+        .last()
+        .is_some_and(|last| last.completed_ms >= job.restarted_ms)
+}
+
 /// Slot k of a job runs subtask k of every vertex.
 pub(super) fn slots_of(graph: &v1::JobGraph) -> u32 {
     graph.widest_parallelism().unwrap_or(1)
@@ -335,6 +342,12 @@ impl<'a> Pass<'a> {
             || is_unconfirmed
             || age_ms >= self.world.limits.stop_timeout_ms;
         self.successor().filter(|_| is_stuck)
+    }
+
+    pub fn give_way_if_stuck(&mut self, progress: &v1::OperationProgress) {
+        if let Some(successor) = self.gives_way_to(progress) {
+            self.supersede(progress, successor);
+        }
     }
 
     pub fn enter(&mut self, progress: &mut v1::OperationProgress, step: Step, description: &str) {

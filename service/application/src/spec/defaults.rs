@@ -150,6 +150,6 @@ impl SpecExt for v1::ApplicationSpec {
 }
 
 /// `None` for protobuf's zero value.
-pub(super) fn nonzero<T: Default + PartialEq>(value: T) -> Option<T> {
+pub fn nonzero<T: Default + PartialEq>(value: T) -> Option<T> {
     (value != T::default()).then_some(value)
 }

@@ -164,10 +164,8 @@ fn groups_or_empty<'de, D: Deserializer<'de>>(
 impl ApplicationFile {
     /// Parses YAML or JSON. Checks the keys and types; [`Self::to_spec`] checks the values.
     pub fn from_yaml(text: &str) -> Result<Self, SpecError> {
-        yaml::parse(
-            text,
-            "an application file with the fields 'name' and 'code'",
-        )
+        let expected = "an application file with the fields 'name' and 'code'";
+        yaml::parse(text, expected)
     }
 
     /// The validated spec. It leaves out `sql` and `tags`, which a request carries beside it.
@@ -185,6 +183,7 @@ impl ApplicationFile {
             Some(Isolation::Dedicated) => v1::Isolation::Dedicated,
         };
         let (autoscaling, checkpoints) = (self.autoscaling.as_ref(), self.checkpoints.as_ref());
+        let snapshots = self.snapshots.as_ref();
         let spec = v1::ApplicationSpec {
             name,
             code: self.code_location()?,
@@ -193,11 +192,7 @@ impl ApplicationFile {
             parallelism: positive(&["parallelism"], self.parallelism)?,
             autoscaling: autoscaling.map(Autoscaling::to_spec).transpose()?,
             checkpoints: checkpoints.map(Checkpoints::to_spec).transpose()?,
-            snapshots: self
-                .snapshots
-                .as_ref()
-                .map(Snapshots::to_spec)
-                .transpose()?,
+            snapshots: snapshots.map(Snapshots::to_spec).transpose()?,
             settings: self.settings.clone(),
             memory: self.memory.clone().unwrap_or_default(),
             jvm_options: self.jvm_options.clone().unwrap_or_default(),

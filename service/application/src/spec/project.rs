@@ -59,10 +59,8 @@ impl ProjectFile {
 
     fn check(&self) -> Result<(), SpecError> {
         within(&["name"], self.name.as_deref().map_or(Ok(()), check_name))?;
-        within(
-            &["defaults"],
-            self.defaults.iter().try_for_each(check_shared),
-        )?;
+        let defaults = self.defaults.iter().try_for_each(check_shared);
+        within(&["defaults"], defaults)?;
         for (name, environment) in &self.environments {
             let checked = environment.iter().try_for_each(Environment::check);
             within(&["environments", name], check_name(name).and(checked))?;
@@ -77,12 +75,17 @@ impl Environment {
             &["prefix"],
             self.prefix.as_deref().map_or(Ok(()), check_name),
         )?;
-        if self
+        let has_port = |address: &str| {
+            let (host, port) = address.trim().rsplit_once(':').unwrap_or_default();
+            !host.is_empty() && !host.contains('/') && port.parse::<u16>().is_ok()
+        };
+        let mut addresses = self
             .jobmanager
-            .as_ref()
-            .is_some_and(|text| text.trim().is_empty())
-        {
-            return Err(SpecError::new(&["jobmanager"], "expected HOST:PORT"));
+            .iter()
+            .flat_map(|list| list.trim_end_matches(',').split(','));
+        if !addresses.all(has_port) {
+            let message = "expected HOST:PORT, such as weir.example.com:6123";
+            return Err(SpecError::new(&["jobmanager"], message));
         }
         for (name, fields) in &self.applications {
             within(&["applications", name], check_shared(fields))?;
@@ -98,9 +101,8 @@ impl Environment {
 
 fn within(parent: &[&str], checked: Result<(), SpecError>) -> Result<(), SpecError> {
     checked.map_err(|mut error| {
-        error
-            .field
-            .splice(..0, parent.iter().map(ToString::to_string));
+        let parent = parent.iter().map(ToString::to_string);
+        error.field.splice(..0, parent);
         error
     })
 }
@@ -195,6 +197,11 @@ mod tests {
             ("aplications: []", "did you mean 'applications'?"),
             ("init: a.sql", "init: expected a list"),
             ("name: a/b", "name: the name 'a/b' contains '/'"),
+            (
+                "environments: {a: {jobmanager: 'b:1, http://c:2'}}",
+                "environments.a.jobmanager: expected HOST:PORT",
+            ),
+            ("environments: {a: {jobmanager: b}}", "expected HOST:PORT"),
             ("defaults: {code: a.sql}", "defaults.code: belongs in"),
             (
                 "environments: {a: {checkpoints: {interval: 5}}}",

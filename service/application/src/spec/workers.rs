@@ -45,10 +45,8 @@ pub(super) fn check(spec: &v1::ApplicationSpec) -> Result<(), SpecError> {
             "log_level" if log_level(value).is_none() => "DEBUG, INFO, WARN or ERROR",
             _ => continue,
         };
-        return Err(SpecError::new(
-            &[field],
-            format!("expected {expected}, but found '{value}'"),
-        ));
+        let message = format!("expected {expected}, but found '{value}'");
+        return Err(SpecError::new(&[field], message));
     }
     Ok(())
 }

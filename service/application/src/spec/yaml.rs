@@ -121,11 +121,8 @@ fn unknown_field(key: &str, known: &[&str]) -> String {
 pub(super) fn line_of(text: &str, field: &[String]) -> Option<usize> {
     let root = yaml::parse(text, 0).ok()?;
     let entries = field.iter().scan(&root, |node, key| {
-        let entry = node
-            .entries()
-            .ok()?
-            .iter()
-            .find(|entry| entry.key == *key)?;
+        let mut entries = node.entries().ok()?.iter();
+        let entry = entries.find(|entry| entry.key == *key)?;
         *node = &entry.node;
         Some(entry.line)
     });

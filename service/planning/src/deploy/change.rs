@@ -2,7 +2,7 @@
 
 use weir_application::reconcile::RecordExt as _;
 use weir_application::spec::SpecExt as _;
-use weir_common::problem::{ErrorCode, Problem};
+use weir_common::problem::ErrorCode;
 use weir_proto::v1;
 use weir_proto::v1::application_operation::Kind;
 use weir_proto::v1::deploy_application_response::Change;
@@ -27,10 +27,8 @@ pub fn classify(
     let Some(target) = record.target_version() else {
         return Change::Create;
     };
-    let had_autoscaling = target
-        .spec
-        .as_ref()
-        .is_some_and(|old| old.autoscaling_policy().is_some());
+    let old = target.spec.as_ref();
+    let had_autoscaling = old.is_some_and(|old| old.autoscaling_policy().is_some());
     let leaves_autoscaling = had_autoscaling
         && spec.autoscaling_policy().is_none()
         && record.state().parallelism != planned.parallelism;
@@ -72,10 +70,7 @@ pub fn of_operation(
                  {}; use a new request ID",
                 operation.request_id, operation.id
             );
-            Err(Error::Rejected(Problem::new(
-                ErrorCode::RequestIdReused,
-                message,
-            )))
+            Err(Error::rejected(ErrorCode::RequestIdReused, message))
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use weir_application::reconcile::{self, RecordExt, Refusal, check_tags};
 use weir_application::spec;
-use weir_common::problem::{ErrorCode, Problem};
+use weir_common::problem::ErrorCode;
 use weir_common::settings::PARALLELISM;
 use weir_proto::v1;
 
@@ -20,15 +20,14 @@ pub fn check_request(
     spec::validate(spec)?;
     backfill::check_request(request, now_ms)?;
     diff::check_request(request)?;
-    if request.require_connections && request.defer_checks {
-        return Err(Error::invalid_request(
-            "require_connections: cannot be combined with defer_checks",
-        ));
-    }
-    if request.require_connections && request.skip_connection_checks {
-        return Err(Error::invalid_request(
-            "require_connections: cannot be combined with skip_connection_checks",
-        ));
+    for (field, is_set) in [
+        ("defer_checks", request.defer_checks),
+        ("skip_connection_checks", request.skip_connection_checks),
+    ] {
+        if request.require_connections && is_set {
+            let message = format!("require_connections: cannot be combined with {field}");
+            return Err(Error::invalid_request(message));
+        }
     }
     if request.owner.len() > OWNER_BYTES_MAX {
         let message = format!("owner: must not be longer than {OWNER_BYTES_MAX} bytes");
@@ -58,10 +57,7 @@ pub fn check_preconditions(
         let message = format!(
             "expected_version: the version of application '{name}' is {current}, not {expected}"
         );
-        return Err(Error::Rejected(Problem::new(
-            ErrorCode::WrongVersion,
-            message,
-        )));
+        return Err(Error::rejected(ErrorCode::WrongVersion, message));
     }
     let Some(record) = record else {
         return Ok(None);
@@ -80,10 +76,7 @@ pub fn check_preconditions(
                 "application '{name}' already exists and is not managed by {requester}; choose \
                  another name, or delete it"
             );
-            Err(Error::Rejected(Problem::new(
-                ErrorCode::OtherOwner,
-                message,
-            )))
+            Err(Error::rejected(ErrorCode::OtherOwner, message))
         }
     }
 }
@@ -118,9 +111,7 @@ pub fn rescale_request(
 /// Whether a job needs a rescale although its version already has this parallelism, because it was scaled automatically.
 pub fn has_drifted(record: &v1::ApplicationRecord, parallelism: u32) -> bool {
     let state = record.state();
-    let is_switching = state
-        .queue
-        .iter()
-        .any(|progress| progress.version != 0 && !progress.background);
+    let mut queue = state.queue.iter();
+    let is_switching = queue.any(|progress| progress.version != 0 && !progress.background);
     !is_switching && state.parallelism != parallelism
 }

@@ -48,10 +48,8 @@ pub async fn choose(
         Some(script) => Some(upload(candidate, "script.sql", script.text.as_bytes()).await?),
         None => source.code.file.clone(),
     };
-    candidate
-        .uploads
-        .add_stored(&source.artifacts.stored)
-        .await?;
+    let uploads = candidate.uploads;
+    uploads.add_stored(&source.artifacts.stored).await?;
     let program = v1::Program {
         code,
         kind: source.code.kind,
@@ -146,10 +144,8 @@ fn missing_jar(path: &str, state: Option<&State>) -> Error {
         return Error::of_code(format!("{reason}; {remedy}"));
     };
     // The client could not know this, and sends the jars in response.
-    let message = format!(
-        "only Flink's operators can read {}, so {reason}",
-        state.origin
-    );
+    let origin = &state.origin;
+    let message = format!("only Flink's operators can read {origin}, so {reason}");
     let problem = Problem::new(ErrorCode::InvalidCode, message);
     Error::Rejected(problem.with_remedy(Action::HostScript.worded(remedy)))
 }

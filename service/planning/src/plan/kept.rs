@@ -41,11 +41,8 @@ pub async fn decide(
     state: Option<&State>,
     previous: &Previous<'_>,
 ) -> Result<StoredPlan> {
-    let (Some(text), Some(old_spec), None) = (
-        &source.script,
-        &previous.version.spec,
-        &previous.plan.hosted,
-    ) else {
+    let Previous { version, plan, .. } = previous;
+    let (Some(text), Some(old_spec), None) = (&source.script, &version.spec, &plan.hosted) else {
         return Ok(StoredPlan::Current);
     };
     let settings = settings_of(candidate, state.and_then(State::key_groups));

@@ -41,10 +41,7 @@ pub fn rollback_target<'a>(
     };
     if number == 0 {
         let message = format!("application '{name}' has no earlier version to roll back to");
-        return Err(Error::Rejected(Problem::new(
-            ErrorCode::NoPreviousVersion,
-            message,
-        )));
+        return Err(Error::rejected(ErrorCode::NoPreviousVersion, message));
     }
     record.version(number).ok_or_else(|| {
         let history = Action::ListVersions.worded(format!("`weir app history {name}`"));
@@ -96,12 +93,7 @@ pub async fn rollback(
         .is_some_and(|found| found.repeats_rows);
     let fits = incompatible.is_none() || repeats_rows;
     let missing = missing_state(context, record, version, &graph, state.as_ref()).await?;
-    let gaps = (!missing.is_empty()).then(|| {
-        Incompatible::of_state(Problem::new(
-            ErrorCode::IncompatibleState,
-            missing.join("\n"),
-        ))
-    });
+    let gaps = (!missing.is_empty()).then(|| Incompatible::because(missing.join("\n")));
     if let Some(incompatible) = incompatible.or(gaps) {
         let history = ledger::load(context, true).await?;
         match Rewind::to(record, version, &graph, &history, context.cluster.now_ms()) {
@@ -123,13 +115,8 @@ pub async fn rollback(
                 response.warnings = missing;
             }
             rewind => {
-                return Err(refusal(
-                    &record.name,
-                    version.number,
-                    &graph,
-                    incompatible.reasons(),
-                    rewind,
-                ));
+                let (name, reasons) = (&record.name, incompatible.reasons());
+                return Err(refusal(name, version.number, &graph, reasons, rewind));
             }
         }
     }
@@ -201,10 +188,10 @@ async fn missing_state(
     if let Some(state) = state {
         missing = state.missing(graph);
         // An operator that is empty under the current version too, such as a source without state, loses nothing.
-        if let Some(current) = record
+        let current = record
             .current_version()
-            .filter(|current| current.is_planned() && graph.has_hosted_vertices())
-        {
+            .filter(|_| graph.has_hosted_vertices());
+        if let Some(current) = current.filter(|current| current.is_planned()) {
             let stateless = state.missing(&context.load_plan(record, current).await?);
             missing.retain(|line| !stateless.contains(line));
         }
@@ -242,9 +229,8 @@ impl Rewind {
         now_ms: i64,
     ) -> Option<Self> {
         let is_ready = |snapshot: &&v1::ApplicationSnapshot| {
-            let writer = record
-                .version(snapshot.version)
-                .map_or(snapshot.version, |writer| writer.origin());
+            let writer = record.version(snapshot.version);
+            let writer = writer.map_or(snapshot.version, |writer| writer.origin());
             writer == version.origin()
                 && snapshot.status() == v1::application_snapshot::Status::Ready
         };

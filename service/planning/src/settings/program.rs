@@ -73,19 +73,14 @@ impl<'a> ProgramSettings<'a> {
     /// What main() is called with.
     pub fn program(&self) -> v1::Program {
         let mut program = self.program.clone();
+        let settings = &mut program.settings;
         // The job still needs Flink's checkpointing for snapshots. Weir just triggers no periodic one.
         if !self.fields.takes_periodic_checkpoints() {
             let interval = format!("{} ms", DEFAULT_CHECKPOINT_INTERVAL.as_millis());
-            program
-                .settings
-                .insert(CHECKPOINT_INTERVAL.to_string(), interval);
+            settings.insert(CHECKPOINT_INTERVAL.to_string(), interval);
         }
-        let parallelism = self
-            .settings
-            .parallelism_for(PARALLELISM.get(&program.settings));
-        program
-            .settings
-            .insert(PARALLELISM.to_string(), parallelism.to_string());
+        let parallelism = self.settings.parallelism_for(PARALLELISM.get(settings));
+        settings.insert(PARALLELISM.to_string(), parallelism.to_string());
         program
     }
 
@@ -129,7 +124,7 @@ impl<'a> ProgramSettings<'a> {
         let is_off = graph
             .checkpoint
             .as_ref()
-            .is_none_or(|checkpoint| checkpoint.interval_ms == 0);
+            .is_none_or(|config| config.interval_ms == 0);
         if is_off || !self.fields.takes_periodic_checkpoints() {
             graph.options.remove(CHECKPOINT_INTERVAL.key);
         }
@@ -161,12 +156,8 @@ impl<'a> ProgramSettings<'a> {
             .options
             .extend(precedence.map(|value| (PRECEDENCE.to_owned(), value)));
         let mut warnings = std::mem::take(&mut graph.warnings);
-        let ignored = self
-            .settings
-            .spec
-            .settings
-            .keys()
-            .filter(|key| is_managed(key));
+        let keys = self.settings.spec.settings.keys();
+        let ignored = keys.filter(|key| is_managed(key));
         warnings.extend(ignored.map(|key| {
             format!(
                 "'{key}' is ignored, because Weir keeps an application's checkpoints and snapshots \
@@ -218,15 +209,7 @@ impl<'a> ProgramSettings<'a> {
             }
             _ => {}
         }
-        graph
-            .options
-            .insert(PARALLELISM.to_string(), parallelism.to_string());
-        Ok(Plan {
-            graph,
-            parallelism,
-            warnings,
-            shared: None,
-        })
+        Ok(Plan::new(graph, parallelism, warnings))
     }
 
     /// Returns a warning, if there is one.

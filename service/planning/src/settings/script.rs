@@ -6,9 +6,7 @@ mod tests;
 use std::collections::BTreeMap;
 
 use weir_application::spec::{DEFAULT_CHECKPOINT_INTERVAL, SpecError, SpecExt as _, worker_fields};
-use weir_common::settings::{
-    CHECKPOINT_INTERVAL, CHECKPOINT_MIN_PAUSE, PARALLELISM, TABLE_PARALLELISM,
-};
+use weir_common::settings::{CHECKPOINT_INTERVAL, CHECKPOINT_MIN_PAUSE, TABLE_PARALLELISM};
 use weir_common::units::parse_duration_ms;
 use weir_job::hosted;
 use weir_job::rescale::Rescale;
@@ -67,15 +65,7 @@ impl Settings<'_> {
             let rescaled = Rescale::whole(parallelism).applied(&graph);
             graph = rescaled.map_err(|refusal| SpecError::new(&["parallelism"], refusal))?;
         }
-        graph
-            .options
-            .insert(PARALLELISM.to_string(), parallelism.to_string());
-        Ok(Plan {
-            graph,
-            parallelism,
-            warnings: Vec::new(),
-            shared: None,
-        })
+        Ok(Plan::new(graph, parallelism, Vec::new()))
     }
 
     /// The settings that the script cannot change.
@@ -107,13 +97,11 @@ impl Settings<'_> {
             };
             Some(format!("'{key}' is ignored, because {reason}"))
         });
-        let replaced = self
-            .own(Code::Script)?
-            .into_iter()
-            .filter_map(|(key, value)| {
-                let is_replaced = !fixed.contains_key(key.as_str()) && *planned.get(&key)? != value;
-                is_replaced.then(|| format!("settings.{key}: the script's SET takes precedence"))
-            });
+        let own = self.own(Code::Script)?;
+        let replaced = own.into_iter().filter_map(|(key, value)| {
+            let is_replaced = !fixed.contains_key(key.as_str()) && *planned.get(&key)? != value;
+            is_replaced.then(|| format!("settings.{key}: the script's SET takes precedence"))
+        });
         Ok(ignored.chain(replaced).collect())
     }
 
@@ -138,7 +126,7 @@ impl Settings<'_> {
         let is_off = graph
             .checkpoint
             .as_ref()
-            .is_some_and(|checkpoint| checkpoint.interval_ms == 0);
+            .is_some_and(|config| config.interval_ms == 0);
         // The submission of a local job has its own warning.
         if !is_off || graph.finishes() || self.target == Target::Local {
             return None;

@@ -117,12 +117,9 @@ async fn needs(candidate: Candidate<'_>, script: &str) -> Result<ScriptNeeds> {
 }
 
 fn sources_of(needs: &ScriptNeeds) -> v1::PythonSources {
-    let ScriptNeeds {
-        import_paths,
-        settings,
-    } = needs.clone();
+    let settings = needs.settings.clone();
     v1::PythonSources {
-        import_paths,
+        import_paths: needs.import_paths.clone(),
         files: settings.files,
         archives: settings.archives,
         requirements: settings.requirements,

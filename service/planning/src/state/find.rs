@@ -3,7 +3,6 @@
 use weir_application::reconcile::{RecordExt as _, VersionExt as _};
 use weir_common::problem::{Action, ErrorCode, Problem};
 use weir_connectors_api::ConnectorRegistry;
-use weir_edits::ledger::History;
 use weir_proto::v1;
 use weir_proto::v1::restore::Kind;
 use weir_snapshot::SnapshotError;
@@ -16,10 +15,10 @@ use crate::{ledger, upgrade};
 
 /// Whether a job that starts from the point continues the application's output.
 pub(crate) fn is_latest_point(context: Context<'_>, point: &v1::RestorePoint) -> bool {
-    let latest = context.record.and_then(|record| {
-        let job = context.cluster.job(&record.state().job_id);
-        record.latest_restore_point(job.as_deref())
-    });
+    let job = context.job();
+    let latest = context
+        .record
+        .and_then(|record| record.latest_restore_point(job.as_deref()));
     // The active job may have taken another checkpoint since.
     let is_same = |latest: v1::RestorePoint| {
         latest.path == point.path || (!point.job_id.is_empty() && latest.job_id == point.job_id)
@@ -62,17 +61,11 @@ impl State {
     ) -> Result<Option<Self>> {
         let job = context.cluster.job(&record.state().job_id);
         let point = record.restore_point(restore, job.as_deref())?;
-        let is_running = job
-            .as_ref()
-            .is_some_and(|job| job.state() == v1::JobState::Running);
+        let is_running = job.as_ref().map(|job| job.state()) == Some(v1::JobState::Running);
         let is_live = record.state().job_active && (is_running || point.is_some());
-        let planned = record
-            .target_version()
-            .filter(|version| version.is_planned());
-        if let Some(version) = planned
-            .or(record.current_version())
-            .filter(|_| is_live && is_latest(restore))
-        {
+        let planned = record.target_version().filter(|target| target.is_planned());
+        let version = planned.or(record.current_version());
+        if let Some(version) = version.filter(|_| is_live && is_latest(restore)) {
             let is_current = version.number == record.state().version;
             let graph = match job.and_then(|job| job.graph.clone()).filter(|_| is_current) {
                 Some(graph) => graph,
@@ -109,12 +102,10 @@ impl State {
         origin: String,
     ) -> Result<Self> {
         let read = Self::read(context.storage, &point.path, origin, context.connectors).await?;
+        let history = ledger::history(context).await?;
         Ok(Self {
             may_drop: point.allow_non_restored_state,
-            ..read.with_history(
-                ledger::history(context).await?,
-                is_latest_point(context, point),
-            )
+            ..read.with_history(history, is_latest_point(context, point))
         })
     }
 
@@ -130,27 +121,19 @@ impl State {
                 content: Content::FlinkSavepoint {
                     path: path.to_owned(),
                 },
-                connectors,
-                history: History::empty(connectors),
-                is_latest: false,
-                origin,
-                may_drop: false,
+                ..Self::of_manifest(v1::Manifest::default(), origin, connectors)
             }),
             Err(error @ (SnapshotError::Store { .. } | SnapshotError::Timeout { .. })) => {
-                Err(Error::failed(
-                    ErrorCode::Unavailable,
-                    format!("cannot read {origin}: {error}"),
-                ))
+                let message = format!("cannot read {origin}: {error}");
+                Err(Error::failed(ErrorCode::Unavailable, message))
             }
             Err(error) => {
                 let remedy =
                     "choose other state with --from-snapshot, --from-savepoint or --no-state";
-                let problem = Problem::new(
-                    ErrorCode::Invalid,
-                    format!("cannot start from {origin}: {error}"),
-                )
-                .with_status(ErrorCode::FailedPrecondition.status())
-                .with_remedy(Action::ChooseState.worded(remedy));
+                let message = format!("cannot start from {origin}: {error}");
+                let problem = Problem::new(ErrorCode::Invalid, message)
+                    .with_status(ErrorCode::FailedPrecondition.status())
+                    .with_remedy(Action::ChooseState.worded(remedy));
                 Err(Error::Failed(problem))
             }
         }

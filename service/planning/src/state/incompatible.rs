@@ -22,9 +22,13 @@ impl Incompatible {
     pub(crate) fn of_hazards(hazards: &[&Hazard]) -> Self {
         let lines = Vec::from_iter(hazards.iter().map(ToString::to_string));
         Self {
-            problem: Problem::new(ErrorCode::IncompatibleState, lines.join("\n")),
             repeats_rows: true,
+            ..Self::because(lines.join("\n"))
         }
+    }
+
+    pub(crate) fn because(reasons: String) -> Self {
+        Self::of_state(Problem::new(ErrorCode::IncompatibleState, reasons))
     }
 
     /// The sentence offers `backfill` if there is one, and otherwise the flag of `weir app COMMAND` that accepts the loss.
@@ -34,34 +38,23 @@ impl Incompatible {
         command: &str,
         backfill: Option<Remedy>,
     ) -> Problem {
-        let (purpose, action, flag) = if self.repeats_rows {
-            (
-                "to accept repeated rows",
-                Action::DropState,
-                "--allow-non-restored-state",
-            )
+        let dropping = (Action::DropState, "--allow-non-restored-state");
+        let skipping = (Action::SkipState, "--no-state");
+        let (purpose, (action, flag)) = if self.repeats_rows {
+            ("to accept repeated rows", dropping)
         } else if self.problem.offers(Action::DropState) {
-            (
-                "to drop the state that does not fit",
-                Action::DropState,
-                "--allow-non-restored-state",
-            )
+            ("to drop the state that does not fit", dropping)
         } else {
-            (
-                "to start without any state",
-                Action::SkipState,
-                "--no-state",
-            )
+            ("to start without any state", skipping)
         };
         let remedy = action.worded(format!("run `weir app {command} {flag}`"));
         let problem = self.reasons().wrapped(|reasons| match &backfill {
             Some(backfill) => format!("{headline}; for exact results, {backfill}\n{reasons}\n  {purpose} instead, {remedy}"),
             None => format!("{headline}; {purpose}, {remedy}\n{reasons}"),
         });
-        [remedy]
+        backfill
             .into_iter()
-            .chain(backfill)
-            .fold(problem, Problem::marking)
+            .fold(problem.marking(remedy), Problem::marking)
     }
 
     /// An indented line for each reason, with remedies for an application file.

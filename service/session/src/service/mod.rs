@@ -37,7 +37,7 @@ use weir_proto::v1::sql_service_server::SqlService;
 use crate::Cluster;
 use caller::Caller;
 pub use execute::QUERY_REQUEST_PREFIX;
-pub use java::JavaProvider;
+pub use java::{JavaProvider, Offline};
 use local::Local;
 pub use local::Remains;
 use memory::Memory;

@@ -55,7 +55,7 @@ pub fn entry(preparation: &Preparation<'_>) -> anyhow::Result<Entry> {
 }
 
 /// The runtime properties by group and key.
-fn property_groups(program: &v1::Program) -> anyhow::Result<weir_sql::Properties> {
+pub fn property_groups(json: &str) -> anyhow::Result<weir_sql::Properties> {
     #[derive(serde::Deserialize)]
     #[serde(rename_all = "PascalCase")]
     struct Group {
@@ -63,12 +63,10 @@ fn property_groups(program: &v1::Program) -> anyhow::Result<weir_sql::Properties
         property_map: BTreeMap<String, String>,
     }
 
-    if program.properties_json.is_empty() {
+    if json.is_empty() {
         return Ok(Default::default());
     }
-    let groups: Vec<Group> = serde_json::from_str(&program.properties_json)?;
-    Ok(groups
-        .into_iter()
-        .map(|it| (it.property_group_id, it.property_map))
-        .collect())
+    let groups: Vec<Group> = serde_json::from_str(json)?;
+    let entry = |group: Group| (group.property_group_id, group.property_map);
+    Ok(groups.into_iter().map(entry).collect())
 }

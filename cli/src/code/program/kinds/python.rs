@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
 
 use anyhow::{Context, bail, ensure};
+use itertools::Itertools as _;
 use weir_common::settings::{PYTHON_ARCHIVES, PYTHON_CLIENT_EXECUTABLE, PYTHON_FILES};
 use weir_flink::Package;
 
@@ -24,9 +25,8 @@ const NAMES_SHOWN: usize = 10;
 
 pub fn entry(preparation: &Preparation<'_>) -> anyhow::Result<Entry> {
     let program = preparation.program;
-    let options = property_groups(program)?
-        .remove(RUN_OPTIONS)
-        .unwrap_or_default();
+    let mut groups = property_groups(&program.properties_json)?;
+    let options = groups.remove(RUN_OPTIONS).unwrap_or_default();
     let code = Code::unpack(preparation)?;
     let script = code.script(options.get("python"))?;
     let mut jars = code.jars(options.get("jarfile"))?;
@@ -130,16 +130,11 @@ impl Code {
         if let Some(list) = option {
             return entries(list).map(|it| self.find("jarfile", it)).collect();
         }
-        let lib = self
-            .python_files
-            .as_ref()
-            .and_then(|_| self.directory.join("lib").read_dir().ok());
+        let lib = self.directory.join("lib").read_dir().ok();
+        let lib = lib.filter(|_| self.python_files.is_some());
         let paths = lib.into_iter().flatten().flatten().map(|it| it.path());
-        let mut jars: Vec<_> = paths
-            .filter(|it| it.extension().is_some_and(|it| it == "jar"))
-            .collect();
-        jars.sort();
-        Ok(jars)
+        let jars = paths.filter(|path| path.extension() == Some("jar".as_ref()));
+        Ok(jars.sorted().collect())
     }
 
     /// Absolute paths. An entry may end in `#directory`, which names where an archive is extracted.
@@ -148,8 +143,7 @@ impl Code {
             let (path, suffix) = entry.split_at(entry.find('#').unwrap_or(entry.len()));
             Ok(format!("{}{suffix}", self.find(option, path)?.display()))
         };
-        list.into_iter()
-            .flat_map(|it| entries(it))
+        entries(list.map_or("", String::as_str))
             .map(absolute)
             .collect()
     }

@@ -7,6 +7,7 @@ use weir_sql::hosting::{FlinkStatement, flink_statements};
 use weir_sql::{Properties, SqlError};
 
 use super::{Entry, Preparation, property_groups};
+use crate::code::files::write;
 
 const MAIN_CLASS: &str = "weir.host.sql.SqlMain";
 
@@ -14,7 +15,7 @@ const MAIN_CLASS: &str = "weir.host.sql.SqlMain";
 pub fn entry(preparation: &Preparation<'_>) -> anyhow::Result<Entry> {
     let text = weir_common::text::read(preparation.code).context("cannot read the script")?;
     let is_application = preparation.single_job;
-    let properties: Properties = property_groups(preparation.program)?;
+    let properties: Properties = property_groups(&preparation.program.properties_json)?;
     let statements = flink_statements(&text, is_application.then_some(&properties))?;
     let output = preparation.program.arguments.first();
     let output = output
@@ -32,8 +33,7 @@ pub fn entry(preparation: &Preparation<'_>) -> anyhow::Result<Entry> {
         output_handle: output,
     };
     let file = preparation.scratch.join("statements.pb");
-    std::fs::write(&file, script.encode_to_vec())
-        .with_context(|| format!("cannot write {}", file.display()))?;
+    write(&file, script.encode_to_vec())?;
     Ok(Entry {
         main_class: MAIN_CLASS.to_owned(),
         arguments: vec![file.to_string_lossy().into_owned()],

@@ -1,8 +1,7 @@
 //! Prints the results that `weir.host.sql.Results` sends, like those of native statements.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
 use anyhow::Context;
+use parking_lot::Mutex;
 use weir_dataflow::RowKind;
 use weir_jvm::{Endpoint, Frame};
 use weir_proto::jvm::sql_output::Kind;
@@ -38,24 +37,17 @@ impl Output {
 
     /// Why printing failed. The command needs the error itself to recognize a closed pipe.
     pub fn take_error(&self) -> Option<anyhow::Error> {
-        self.state().error.take()
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().error.take()
     }
 
     fn print(&self, output: SqlOutput, query: &mut Option<Renderer>) -> anyhow::Result<()> {
         let print_table = |columns, rows| {
-            let boolean = None;
-            print_rows(
-                self.format,
-                &Table {
-                    columns,
-                    boolean,
-                    rows,
-                },
-            )
+            let table = Table {
+                columns,
+                boolean: None,
+                rows,
+            };
+            print_rows(self.format, &table)
         };
         match output.kind.context("an empty message")? {
             Kind::Table(table) => {
@@ -96,7 +88,7 @@ fn cells(row: SqlRow) -> Vec<Option<String>> {
 
 impl Endpoint for Output {
     fn call(&self, frame: Frame) -> weir_dataflow::Result<Frame> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if let Err(error) = self.print(frame.parse()?, &mut state.query) {
             state.error = Some(error);
         }

@@ -17,14 +17,16 @@ impl Intake<'_> {
     pub(super) fn repair(&self, repair: &Repair) -> Result<Answer, Refusal> {
         check_no_backfill(self.record)?;
         let state = self.record.state();
+        let is_skipped = |record| {
+            state
+                .skipped_records
+                .iter()
+                .any(|known| undoes(record, known))
+        };
         match repair {
             Repair::ResetEventTime(reset) => self.check_reset(reset.to_ms)?,
             Repair::Skip(record) => check_position(record)?,
-            Repair::UndoSkip(record)
-                if state
-                    .skipped_records
-                    .iter()
-                    .any(|known| undoes(record, known)) => {}
+            Repair::UndoSkip(record) if is_skipped(record) => {}
             Repair::UndoSkip(_) => {
                 return Err(invalid(
                     "this record is not being skipped; the application's history shows the skipped records",

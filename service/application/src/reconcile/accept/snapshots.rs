@@ -81,12 +81,8 @@ impl Intake<'_> {
         }
         self.draft.state.created_ms = self.now_ms;
         self.draft.add_snapshot(snapshot, 0, self.now_ms);
-        for creation in self
-            .draft
-            .snapshots
-            .iter_mut()
-            .flat_map(|snapshot| &mut snapshot.operations)
-        {
+        let snapshots = self.draft.snapshots.iter_mut();
+        for creation in snapshots.flat_map(|snapshot| &mut snapshot.operations) {
             source.clone_into(&mut creation.source);
             creation.request_id.clone_from(&self.request.request_id);
         }

@@ -59,10 +59,8 @@ impl Intake<'_> {
             // With another parallelism, the same plan has another hash.
             if self.draft.has_stale_plan(target.number) && version.plan_sha256 != target.plan_sha256
             {
-                self.draft
-                    .state
-                    .stale_plans
-                    .push(version.plan_sha256.clone());
+                let stale = &mut self.draft.state.stale_plans;
+                stale.push(version.plan_sha256.clone());
             }
             if is_latest && self.will_run() && target.parallelism != version.parallelism {
                 progress.set_kind(Kind::Rescale);
