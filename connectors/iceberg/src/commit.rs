@@ -35,6 +35,8 @@ const RETRY: Retry = Retry::CALLS.timeout(Duration::from_secs(60));
 const PATIENCE: Duration = Duration::from_secs(10);
 /// How long the others wait for a commit of upserts. One of their own would need another index.
 const UPSERT_PATIENCE: Duration = Duration::from_secs(110);
+/// How long the index of keys waits for the next attempt. Reading the keys can take longer than the job manager lets one attempt start.
+const INDEX_RETENTION: Duration = Duration::from_mins(30);
 
 /// Of one subtask.
 pub(crate) struct IcebergCommitter {
@@ -95,6 +97,13 @@ impl IcebergCommitter {
     /// Interrupts a running commit, which a restore completes.
     pub(crate) fn close(&self) {
         self.closed.cancel();
+        if self.maintainer.is_some() && self.target.layout.key.is_some() {
+            let turn = Arc::clone(&self.target.turn);
+            self.runtime.spawn(async move {
+                tokio::time::sleep(INDEX_RETENTION).await;
+                drop(turn);
+            });
+        }
     }
 
     fn wait<T>(&self, work: impl Future<Output = T>) -> Result<T> {
@@ -346,6 +355,9 @@ impl Committer for IcebergCommitter {
     fn abort_leftovers(&self, of: Leftovers) -> Result<()> {
         if of == Leftovers::AllAttempts && self.info.subtask == 0 {
             self.maintainer.iter().for_each(Maintainer::join);
+            if let Ok(mut turn) = self.target.turn.try_lock() {
+                *turn = Turn::default();
+            }
             let notes = self.notes();
             let removal = join_all((1..self.info.parallelism).map(|subtask| notes.remove(subtask)));
             // A note that stays is harmless, and the job may have no right to delete.

@@ -1,4 +1,4 @@
-//! Lets the subtasks of a sink that run in one process open their table once.
+//! Lets the subtasks of a sink that run in one process open their table once, and its attempts keep the index of keys.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -6,12 +6,17 @@ use std::sync::{Arc, Weak};
 use parking_lot::Mutex;
 use weir_dataflow::{OperatorInfo, Result};
 
-use crate::target::Target;
+use crate::target::{Target, Turn};
 
-/// Its lock makes the other subtasks wait for the first.
-type Place = Arc<Mutex<Weak<Target>>>;
+#[derive(Default)]
+struct Place {
+    attempt: u64,
+    target: Weak<Target>,
+    turn: Weak<tokio::sync::Mutex<Turn>>,
+}
 
-static PLACES: Mutex<BTreeMap<String, Place>> = Mutex::new(BTreeMap::new());
+/// By job and sink. The lock of a place makes the other subtasks wait for the first.
+static PLACES: Mutex<BTreeMap<String, Arc<Mutex<Place>>>> = Mutex::new(BTreeMap::new());
 
 /// Blocks.
 pub(crate) fn target(
@@ -20,15 +25,25 @@ pub(crate) fn target(
 ) -> Result<Arc<Target>> {
     let place = {
         let mut places = PLACES.lock();
-        places.retain(|_, place| Arc::strong_count(place) > 1 || place.lock().strong_count() > 0);
-        let key = format!("{}/{}/{}", info.job, info.attempt.0, info.uid);
+        places.retain(|_, place| {
+            Arc::strong_count(place) > 1 || place.lock().turn.strong_count() > 0
+        });
+        let key = format!("{}/{}", info.job, info.uid);
         Arc::clone(places.entry(key).or_default())
     };
-    let mut opened = place.lock();
-    if let Some(target) = opened.upgrade() {
+    let mut place = place.lock();
+    if place.attempt == info.attempt.0
+        && let Some(target) = place.target.upgrade()
+    {
         return Ok(target);
     }
-    let target = Arc::new(open()?);
-    *opened = Arc::downgrade(&target);
+    let mut target = open()?;
+    target.turn = place.turn.upgrade().unwrap_or(target.turn);
+    let target = Arc::new(target);
+    *place = Place {
+        attempt: info.attempt.0,
+        target: Arc::downgrade(&target),
+        turn: Arc::downgrade(&target.turn),
+    };
     Ok(target)
 }

@@ -31,8 +31,8 @@ pub(crate) struct Target {
     pub catalog: Arc<dyn Catalog>,
     pub files: Files,
     pub cache: Cache,
-    /// Held from the load to the end of a commit, so that those of one process do not conflict.
-    pub turn: tokio::sync::Mutex<Turn>,
+    /// Held from the load to the end of a commit, so that those of one process do not conflict. Later attempts share it.
+    pub turn: Arc<tokio::sync::Mutex<Turn>>,
     pub name: TableIdent,
     pub uuid: String,
     pub layout: Arc<Layout>,
@@ -69,7 +69,7 @@ impl Target {
             catalog,
             cache: Cache::new(files.clone(), layout.key_ids()),
             files,
-            turn: tokio::sync::Mutex::default(),
+            turn: Arc::default(),
             name,
             uuid: table.metadata().uuid().to_string(),
             layout: Arc::new(layout),

@@ -3,23 +3,27 @@
 //! The files of a pending commit are in no snapshot, so they are never deleted.
 
 use std::collections::{HashMap, HashSet};
+use std::time::Duration;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use iceberg::spec::{MAIN_BRANCH, ManifestFile, SnapshotRef, SnapshotRetention, TableProperties};
 use iceberg::table::Table;
 use iceberg::transaction::{ApplyTransactionAction as _, Transaction};
 use iceberg::{ErrorKind, TableRequirement, TableUpdate};
+use weir_connectors_api::retry::Retry;
 
 use crate::catalog::error::Fallible;
 use crate::snapshot::JOB_KEY;
-use crate::target::Target;
+use crate::target::{Target, is_transient};
 use crate::version::Version;
-use crate::{PARALLEL_CALLS, pinned};
+use crate::{PARALLEL_CALLS, catalog, pinned};
 
 /// Iceberg's default of five days is 30 MB of metadata at a commit every 10 s. In its own tables, unless they set an age, Weir lets the snapshots before this many
 /// expire after [`MIN_AGE_MS`].
 const MAX_SNAPSHOTS: usize = 2000;
 const MIN_AGE_MS: i64 = 3_600_000;
+/// For each read after snapshots have left the metadata, because no later round can find their files.
+const RETRY: Retry = Retry::CALLS.timeout(Duration::from_secs(60));
 
 /// The time before which snapshots expire, unless a rule of a branch or tag keeps them.
 pub(crate) fn cutoff_ms(version: &Version, now_ms: i64) -> iceberg::Result<i64> {
@@ -43,28 +47,21 @@ fn batch(version: &Version) -> usize {
 /// Whether the history is worth loading. [`expire`] may still find too little.
 fn may_be_due(version: &Version, now_ms: i64) -> iceberg::Result<bool> {
     let properties = version.table.metadata().table_properties();
-    let (mut cutoff_ms, mut kept) = (
-        cutoff_ms(version, now_ms)?,
-        properties.min_snapshots_to_keep()?,
-    );
+    let mut cutoff_ms = cutoff_ms(version, now_ms)?;
+    let mut kept = properties.min_snapshots_to_keep()?;
+    let main = version.references.get(MAIN_BRANCH);
     if let Some(SnapshotRetention::Branch {
         min_snapshots_to_keep,
         max_snapshot_age_ms,
         ..
-    }) = version
-        .references
-        .get(MAIN_BRANCH)
-        .map(|main| &main.retention)
+    }) = main.map(|main| &main.retention)
     {
         cutoff_ms = max_snapshot_age_ms.map_or(cutoff_ms, |age| now_ms.saturating_sub(age));
         kept = min_snapshots_to_keep.map_or(kept, |count| count as usize);
     }
-    let older = version
-        .timestamps_ms
-        .iter()
-        .skip(kept)
-        .filter(|time| **time < cutoff_ms);
-    Ok(properties.gc_enabled()? && older.count() >= batch(version))
+    let candidates = version.timestamps_ms.iter().skip(kept);
+    let older = candidates.filter(|time| **time < cutoff_ms).count();
+    Ok(properties.gc_enabled()? && older >= batch(version))
 }
 
 pub(super) async fn expire(target: &Target, seen: &Version) -> Fallible<()> {
@@ -72,22 +69,26 @@ pub(super) async fn expire(target: &Target, seen: &Version) -> Fallible<()> {
     if !may_be_due(seen, now_ms)? {
         return Ok(());
     }
-    let (expired, witnesses) = {
-        let (_turn, _loading) = (target.turn.lock().await, target.loading.lock().await);
-        let mut expired = remove_snapshots(target, now_ms).await?;
-        if expired.is_empty() {
-            return Ok(());
-        }
-        let after = target.load_whole().await?;
-        expired.retain(|snapshot| {
-            after
-                .metadata()
-                .snapshot_by_id(snapshot.snapshot_id())
-                .is_none()
-        });
-        let witnesses = witnesses(&after, &expired);
-        (expired, witnesses)
+    let turn = (target.turn.lock().await, target.loading.lock().await);
+    let mut expired = remove_snapshots(target, now_ms).await?;
+    drop(turn);
+    if expired.is_empty() {
+        return Ok(());
+    }
+    // Commits go on between the attempts.
+    let load = || async {
+        let _loading = target.loading.lock().await;
+        target.load_whole().await
     };
+    let after = RETRY.run(load, is_transient).await?;
+    expired.retain(|snapshot| {
+        after
+            .metadata()
+            .snapshot_by_id(snapshot.snapshot_id())
+            .is_none()
+    });
+    let witnesses = witnesses(&after, &expired);
+    drop(after);
     let table = &seen.table;
     let needed = manifests(table, &witnesses).await?;
     let mut unneeded = manifests(table, &expired).await?;
@@ -98,11 +99,8 @@ pub(super) async fn expire(target: &Target, seen: &Version) -> Fallible<()> {
         for_each_file(table, &needed, |url| _ = urls.remove(&url)).await?;
     }
     urls.extend(unneeded.into_keys());
-    urls.extend(
-        expired
-            .iter()
-            .map(|snapshot| snapshot.manifest_list().to_owned()),
-    );
+    let lists = expired.iter().map(|snapshot| snapshot.manifest_list());
+    urls.extend(lists.map(str::to_owned));
     for snapshot in &witnesses {
         urls.remove(snapshot.manifest_list());
     }
@@ -137,16 +135,13 @@ async fn remove_snapshots(target: &Target, now_ms: i64) -> Fallible<Vec<Snapshot
     if expired.len() < batch(&version) {
         return Ok(Vec::new());
     }
-    let others = version
-        .references
-        .into_iter()
-        .filter(|(name, _)| name != MAIN_BRANCH);
-    request.requirements.extend(others.map(|(name, reference)| {
-        TableRequirement::RefSnapshotIdMatch {
-            r#ref: name,
-            snapshot_id: Some(reference.snapshot_id),
+    for (name, reference) in version.references {
+        if name != MAIN_BRANCH {
+            let (r#ref, snapshot_id) = (name, Some(reference.snapshot_id));
+            let unchanged = TableRequirement::RefSnapshotIdMatch { r#ref, snapshot_id };
+            request.requirements.push(unchanged);
         }
-    }));
+    }
     drop(table);
     match target.catalog.update(&version.table, request).await {
         Err(error) if error.kind() == ErrorKind::CatalogCommitConflicts => Ok(Vec::new()),
@@ -159,39 +154,36 @@ async fn remove_snapshots(target: &Target, now_ms: i64) -> Fallible<Vec<Snapshot
 /// A snapshot of Weir adds only new files to those of its parent. It needs no check if that parent is retained, and all expired ones are older.
 fn witnesses(table: &Table, expired: &[SnapshotRef]) -> Vec<SnapshotRef> {
     let metadata = table.metadata();
-    let newest = expired
-        .iter()
-        .map(|snapshot| snapshot.sequence_number())
-        .max();
-    let is_covered = |snapshot: &SnapshotRef| {
+    let sequences = expired.iter().map(|snapshot| snapshot.sequence_number());
+    let newest = sequences.max();
+    let needs_check = |snapshot: &&SnapshotRef| {
+        let summary = &snapshot.summary().additional_properties;
         let parent = snapshot.parent_snapshot_id();
-        snapshot
-            .summary()
-            .additional_properties
-            .contains_key(JOB_KEY)
-            && parent.is_some_and(|id| metadata.snapshot_by_id(id).is_some())
-            && Some(snapshot.sequence_number()) > newest
+        !summary.contains_key(JOB_KEY)
+            || parent.is_none_or(|id| metadata.snapshot_by_id(id).is_none())
+            || Some(snapshot.sequence_number()) <= newest
     };
-    metadata
-        .snapshots()
-        .filter(|snapshot| !is_covered(snapshot))
-        .cloned()
-        .collect()
+    metadata.snapshots().filter(needs_check).cloned().collect()
+}
+
+fn may_pass(error: &iceberg::Error) -> bool {
+    is_transient(&catalog::failure("", error))
 }
 
 async fn manifests(
     table: &Table,
     snapshots: &[SnapshotRef],
 ) -> iceberg::Result<HashMap<String, ManifestFile>> {
-    let load = |snapshot| async move { table.manifest_list_reader(snapshot).load().await };
+    let load = |snapshot| {
+        let read = move || async move { table.manifest_list_reader(snapshot).load().await };
+        RETRY.run(read, may_pass)
+    };
     let mut lists = stream::iter(snapshots).map(load).buffered(PARALLEL_CALLS);
     let mut all = HashMap::new();
     while let Some(list) = lists.try_next().await? {
-        all.extend(
-            list.consume_entries()
-                .into_iter()
-                .map(|file| (file.manifest_path.clone(), file)),
-        );
+        for file in list.consume_entries() {
+            all.insert(file.manifest_path.clone(), file);
+        }
     }
     Ok(all)
 }
@@ -202,11 +194,11 @@ async fn for_each_file(
     mut visit: impl FnMut(String),
 ) -> iceberg::Result<()> {
     let read = stream::iter(manifests.values()).map(|file| async {
-        let manifest = table.manifest_reader().read(file).await?;
+        let read = || async { table.manifest_reader().read(file).await };
+        let manifest = RETRY.run(read, may_pass).await?;
         let alive = manifest.entries().iter().filter(|entry| entry.is_alive());
-        iceberg::Result::Ok(Vec::from_iter(
-            alive.map(|entry| entry.file_path().to_owned()),
-        ))
+        let urls = alive.map(|entry| entry.file_path().to_owned());
+        iceberg::Result::Ok(Vec::from_iter(urls))
     });
     let mut read = read.buffered(PARALLEL_CALLS);
     while let Some(urls) = read.try_next().await? {

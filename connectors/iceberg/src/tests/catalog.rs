@@ -17,6 +17,9 @@ pub(super) struct MemoryCatalog {
     pub table: Mutex<Option<Table>>,
     /// The next commit is applied, and then fails with this.
     pub next_answer: Mutex<Option<ErrorKind>>,
+    /// So many loads fail after the next expiry of snapshots.
+    pub outage: Mutex<u32>,
+    failing_loads: Mutex<u32>,
     rival: Mutex<Option<Rival>>,
 }
 
@@ -26,6 +29,8 @@ impl MemoryCatalog {
             directory: tempfile::tempdir().unwrap(),
             table: Mutex::default(),
             next_answer: Mutex::default(),
+            outage: Mutex::default(),
+            failing_loads: Mutex::default(),
             rival: Mutex::default(),
         }
     }
@@ -59,6 +64,11 @@ impl Catalog for MemoryCatalog {
     }
 
     async fn load(&self, _: &TableIdent) -> Result<Table> {
+        let mut failing = self.failing_loads.lock();
+        if *failing > 0 {
+            *failing -= 1;
+            return Err(Error::new(ErrorKind::Unexpected, "the catalog is down"));
+        }
         let table = self.table.lock().clone();
         table.ok_or_else(|| Error::new(ErrorKind::TableNotFound, "no table"))
     }
@@ -69,6 +79,9 @@ impl Catalog for MemoryCatalog {
         });
         if let Some((_, rival)) = rival {
             std::thread::spawn(rival).join().unwrap();
+        }
+        if matches!(request.updates[0], TableUpdate::RemoveSnapshots { .. }) {
+            *self.failing_loads.lock() = std::mem::take(&mut *self.outage.lock());
         }
         let mut table = self.table.lock();
         *table = Some(glue::apply(request, table.as_ref().unwrap())?);

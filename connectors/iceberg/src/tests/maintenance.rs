@@ -256,6 +256,16 @@ fn expiry_deletes_exactly_the_files_that_no_snapshot_tag_branch_or_pending_commi
 }
 
 #[test]
+fn expiry_leaves_no_orphan_files_if_a_read_fails_for_a_while() {
+    let lake = Lake::new();
+    let mut writer = lake.ending(&[MAINTAINED, SHORT_HISTORY[0], SHORT_HISTORY[1]]);
+    *lake.catalog.outage.lock() = 2;
+    (0..8).for_each(|id| apply(&mut writer, &format!("{id} 0")));
+    assert_eq!(*lake.catalog.outage.lock(), 0);
+    assert_eq!(lake.stored(), lake.referenced());
+}
+
+#[test]
 fn nothing_new_expires_by_default_or_without_garbage_collection() {
     for options in [
         &[MAINTAINED][..],

@@ -431,3 +431,24 @@ fn a_restore_needs_the_deleted_keys_only_until_they_are_committed() {
     std::fs::remove_file(keys(&lost)).unwrap();
     assert_refused(restore(&lost), "is missing");
 }
+
+#[test]
+fn the_next_attempt_in_a_process_does_not_read_the_keys_again() {
+    let lake = Lake::new();
+    let open = |attempt| {
+        let mut context = sink_context(pairs(), 0, 1);
+        context.info.attempt = AttemptId(attempt);
+        let (target, declared) = lake.target(&context, &[UPSERT]).unwrap();
+        let target = crate::shared::target(&context.info, || Ok(target)).unwrap();
+        IcebergWriter::open(target, &declared, "t", &context).unwrap()
+    };
+    let mut writer = open(1);
+    apply(&mut writer, "+I 1 1, +I 2 2");
+    let indexed = lake.files().remove(0);
+    apply(&mut writer, "+U 1 3");
+    writer.close();
+    drop(writer);
+    std::fs::remove_file(indexed.file_path()).unwrap();
+    apply(&mut open(2), "+U 2 4");
+    assert_eq!(lake.rows(), [(1, 3), (2, 4)]);
+}

@@ -70,13 +70,21 @@ fn a_moved_table_does_not_take_the_position() {
 
 #[test]
 fn icebergs_built_in_sink_continues_the_jars_only_after_a_commit() {
-    for options in ["", "WITH ('upsert-enabled' = 'true')"] {
+    let (key, latest) = (
+        ", PRIMARY KEY (id) NOT ENFORCED",
+        "id, MAX(s) FROM t GROUP BY id",
+    );
+    for (key, options, query) in [
+        ("", "", "id, s FROM t"),
+        (key, "", latest),
+        (key, "WITH ('upsert-enabled' = 'true')", latest),
+    ] {
         let jar = "ADD JAR 'iceberg-flink-runtime-1.20-1.9.1.jar';";
         let [built_in, jar] = ["", jar].map(|jar| {
             plan(&format!(
                 "{jar} CREATE CATALOG ice WITH ('type' = 'iceberg', 'catalog-type' = 'rest', 'uri' = 'http://127.0.0.1:1');
-                 CREATE TABLE ice.db.i (id INT, s STRING, PRIMARY KEY (id) NOT ENFORCED) {options};
-                 INSERT INTO ice.db.i SELECT id, MAX(s) FROM t GROUP BY id"
+                 CREATE TABLE ice.db.i (id INT, s STRING{key}) {options};
+                 INSERT INTO ice.db.i SELECT {query}"
             ))
         });
         let fit = |old, new, status: v1::CommitStatus| {
@@ -89,6 +97,7 @@ fn icebergs_built_in_sink_continues_the_jars_only_after_a_commit() {
             fit(old, new, v1::CommitStatus::Unconfirmed).unwrap_err();
         }
         fit(&jar, &built_in, v1::CommitStatus::Confirmed).unwrap();
+        fit(&built_in, &jar, v1::CommitStatus::Confirmed).unwrap_err();
     }
 }
 
