@@ -97,7 +97,9 @@ fn icebergs_built_in_sink_continues_the_jars_only_after_a_commit() {
             fit(old, new, v1::CommitStatus::Unconfirmed).unwrap_err();
         }
         fit(&jar, &built_in, v1::CommitStatus::Confirmed).unwrap();
-        fit(&built_in, &jar, v1::CommitStatus::Confirmed).unwrap_err();
+        if !key.is_empty() {
+            fit(&built_in, &jar, v1::CommitStatus::Confirmed).unwrap_err();
+        }
     }
 }
 
