@@ -17,6 +17,14 @@ pub struct SourceDescription {
 }
 
 impl SourceDescription {
+    /// Of a source without updates and metadata.
+    pub fn inserts(bounded: bool) -> Self {
+        Self {
+            bounded,
+            ..Self::default()
+        }
+    }
+
     /// Of a table whose connector runs in the JVM.
     pub fn of_jar(jar: &v1::Jar) -> Self {
         let description = jar.description.as_ref();
@@ -39,6 +47,16 @@ pub enum Accepts {
     Upsert,
     /// Everything, `-U` included.
     All,
+}
+
+impl Accepts {
+    /// Of a sink that replaces rows by its key, if it has one.
+    pub fn by_key<Column>(key: &[Column]) -> Self {
+        match key {
+            [] => Self::InsertOnly,
+            _ => Self::Upsert,
+        }
+    }
 }
 
 /// What the planner must know of a sink.

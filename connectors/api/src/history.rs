@@ -78,16 +78,17 @@ impl<'a> HistoryOptions<'a> {
         let table = options.required(TABLE)?;
         let placement = match (options.text(POSITION), options.text(TIME)) {
             (Some(columns), None) => {
-                match columns.split(';').map(str::trim).collect::<Vec<_>>()[..] {
-                    [split, position] => Placement::Position(split, position),
-                    _ => {
-                        return Err(options.invalid(
-                            POSITION,
-                            columns,
-                            "two columns, such as 'part;pos'",
-                        ));
-                    }
-                }
+                let Some((split, position)) = columns
+                    .split_once(';')
+                    .filter(|(_, rest)| !rest.contains(';'))
+                else {
+                    return Err(options.invalid(
+                        POSITION,
+                        columns,
+                        "two columns, such as 'part;pos'",
+                    ));
+                };
+                Placement::Position(split.trim(), position.trim())
             }
             (None, Some(column)) => Placement::Time(column),
             _ => {
@@ -109,7 +110,7 @@ impl<'a> HistoryOptions<'a> {
         Ok(Some(Self {
             table,
             placement,
-            allows_gaps: options.boolean(ALLOW_GAPS)?.unwrap_or(false),
+            allows_gaps: options.flag(ALLOW_GAPS)?,
             deduplicates,
         }))
     }
@@ -142,24 +143,14 @@ pub fn is_unfinished(items: &[Bytes]) -> bool {
 
 /// The items of the stream's own reader.
 pub fn stream_items(items: &[Bytes]) -> Vec<Bytes> {
-    items
-        .iter()
-        .filter(|item| !is_item(item))
-        .cloned()
-        .collect()
+    Vec::from_iter(items.iter().filter(|item| !is_item(item)).cloned())
 }
 
 /// Lets a reader of the stream alone use the positions of one that had a history.
 pub(crate) fn forget(spec: &v1::Source, context: &mut SourceContext) -> Result<()> {
-    let limit = context
-        .replay
-        .as_mut()
-        .and_then(|replay| replay.limit.as_mut());
-    for items in limit
-        .map(|limit| &mut limit.items)
-        .into_iter()
-        .chain([&mut context.restored])
-    {
+    let replay = context.replay.as_mut();
+    let limit = replay.and_then(|replay| Some(&mut replay.limit.as_mut()?.items));
+    for items in limit.into_iter().chain([&mut context.restored]) {
         if is_unfinished(items) {
             return Err(Error::Restore(format!(
                 "table '{}' was still reading its history when the snapshot was taken; keep its '{TABLE}' until it has \

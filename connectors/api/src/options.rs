@@ -49,6 +49,17 @@ impl<'a> OptionReader<'a> {
         self.options.get(key).map(|value| value.trim())
     }
 
+    /// As [`Self::text`], copied.
+    pub fn owned(&self, key: &str) -> Option<String> {
+        self.text(key).map(str::to_owned)
+    }
+
+    /// The items of a value, which semicolons separate.
+    pub fn list(&self, key: &str) -> impl Iterator<Item = &'a str> + use<'a> {
+        self.text(key);
+        crate::location::list(self.options, key)
+    }
+
     /// The value with the blanks around it (a delimiter may be one).
     pub fn raw_text(&self, key: &str) -> Option<&'a str> {
         self.asked.borrow_mut().insert(key.to_owned());
@@ -93,6 +104,11 @@ impl<'a> OptionReader<'a> {
         self.parsed(key, "true or false", |value| {
             value.to_ascii_lowercase().parse().ok()
         })
+    }
+
+    /// A [`Self::boolean`] that is off by default.
+    pub fn flag(&self, key: &str) -> Result<bool> {
+        Ok(self.boolean(key)? == Some(true))
     }
 
     /// A whole number within a range.

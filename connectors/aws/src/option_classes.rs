@@ -60,3 +60,9 @@ pub(crate) const KINESIS: &[OptionClass] = &[
         "shard.consumer.*",
     ]),
 ];
+
+/// Adds the options that all connectors of this crate have.
+pub(crate) fn with_shared(own: &[OptionClass]) -> Vec<OptionClass> {
+    let requests = weir_connectors_batching::OPTION_CLASSES;
+    [weir_connectors_support::aws::OPTION_CLASSES, requests, own].concat()
+}

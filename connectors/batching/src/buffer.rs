@@ -213,13 +213,14 @@ impl<T> Buffer<T> {
 
     fn place(&self, request: &Forming<T>, entry: &Entry<T>) -> Place {
         let fits = request.fits(1, entry.bytes, &self.limits);
+        let behind_others = if fits {
+            Place::IntoRequest
+        } else {
+            Place::Back
+        };
         let held = entry.key.and_then(|key| Some((key, self.held.get(&key)?)));
         let Some((key, waiting)) = held else {
-            return if fits {
-                Place::IntoRequest
-            } else {
-                Place::Back
-            };
+            return behind_others;
         };
         let Some(place) = request.places.get(&key).filter(|_| waiting.is_empty()) else {
             return Place::Held(key);
@@ -233,8 +234,7 @@ impl<T> Buffer<T> {
                     Place::Held(key)
                 }
             }
-            SameKey::Follows if fits => Place::IntoRequest,
-            SameKey::Follows => Place::Back,
+            SameKey::Follows => behind_others,
             SameKey::Waits => Place::Held(key),
         }
     }

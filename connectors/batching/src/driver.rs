@@ -1,20 +1,20 @@
 //! The task that sends what a writer encoded: puts requests together, keeps them under way, and deals with their answers.
 
 use std::future::Future;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use crossbeam_channel::Sender;
 use metrics::{Counter, Gauge};
-use parking_lot::Mutex;
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::task::JoinSet;
 use weir_common::clock::Clock;
 use weir_common::metric_names;
 use weir_connectors_api::Established;
 use weir_connectors_support::aws::{Class, Failure};
+use weir_connectors_support::table_labels;
 use weir_dataflow::debloat::Throughput;
 use weir_dataflow::row_problems::{Occurrence, ProblemKind, Record, Reporter};
 use weir_dataflow::{Error, OperatorInfo, Result, SlotWaker};
@@ -37,36 +37,10 @@ pub(crate) enum Command<T> {
     },
 }
 
-/// What ended the task. The same error is told to everybody who asks.
-#[derive(Debug, Clone)]
-pub(crate) enum Fault {
-    Config(String),
-    Data(String),
-    External(String),
-}
-
-impl Fault {
-    fn new(error: Error) -> Self {
-        match error {
-            Error::External { message, .. } => Self::External(message),
-            Error::Data(message) => Self::Data(message),
-            error if error.is_fatal() => Self::Config(error.to_string()),
-            error => Self::External(error.to_string()),
-        }
-    }
-
-    pub(crate) fn to_error(&self, system: &'static str) -> Error {
-        match self.clone() {
-            Self::Config(message) => Error::Config(message),
-            Self::Data(message) => Error::Data(message),
-            Self::External(message) => Error::External { system, message },
-        }
-    }
-}
-
 /// What the writer sees of the task.
 pub(crate) struct Shared {
-    pub(crate) fault: Mutex<Option<Fault>>,
+    /// What has ended the task. The same error is told to everybody who asks.
+    pub(crate) fault: OnceLock<Error>,
     /// The writer has room until it has handed over so many entries in total.
     pub(crate) admitted_entries: AtomicU64,
     /// See the field of [`Buffer`].
@@ -85,15 +59,15 @@ pub(crate) struct Metrics {
 }
 
 impl Metrics {
-    pub(crate) fn new(info: &OperatorInfo, labels: &[(&'static str, String)]) -> Self {
-        let labels = &labels.to_vec();
-        let refused = metrics::counter!(metric_names::REFUSED_RECORDS, labels);
+    pub(crate) fn new(info: &OperatorInfo, table: &str) -> Self {
+        let labels = table_labels(info, table);
+        let refused = metrics::counter!(metric_names::REFUSED_RECORDS, labels.iter());
         Self {
-            sent: metrics::counter!(metric_names::SENT_RECORDS, labels),
-            bytes: metrics::counter!(metric_names::SENT_BYTES, labels),
-            errors: metrics::counter!(metric_names::SEND_ERRORS, labels),
+            sent: metrics::counter!(metric_names::SENT_RECORDS, labels.iter()),
+            bytes: metrics::counter!(metric_names::SENT_BYTES, labels.iter()),
+            errors: metrics::counter!(metric_names::SEND_ERRORS, labels.iter()),
             refused: Reporter::new(info, ProblemKind::Rejected, Some(refused)),
-            send_time: metrics::gauge!(metric_names::SEND_TIME, labels),
+            send_time: metrics::gauge!(metric_names::SEND_TIME, labels.iter()),
         }
     }
 }
@@ -131,8 +105,6 @@ pub(crate) struct Answer<T> {
     fatal: Option<Failure>,
 }
 
-type Outcome<T> = Result<T, Fault>;
-
 /// Until the writer is closed, or something cannot be written.
 pub(crate) async fn run<D: Destination>(
     connect: impl Future<Output = Result<D>>,
@@ -140,16 +112,16 @@ pub(crate) async fn run<D: Destination>(
 ) {
     let system = start.system;
     let shared = Arc::clone(&start.shared);
-    let connected = match tokio::time::timeout(CONNECT_TIMEOUT, connect).await {
-        Ok(connected) => {
-            connected.map_err(|error| Fault::new(start.established.classify(system, error)))
-        }
-        Err(_) => Err(Fault::External(format!(
-            "connection timed out after {CONNECT_TIMEOUT:?}"
-        ))),
+    let late = |_| {
+        Err(Error::external(
+            system,
+            format!("connection timed out after {CONNECT_TIMEOUT:?}"),
+        ))
     };
+    let connected = tokio::time::timeout(CONNECT_TIMEOUT, connect).await;
+    let connected = connected.unwrap_or_else(late);
     let (fault, mut flushes) = match connected {
-        Err(fault) => (fault, Vec::new()),
+        Err(error) => (start.established.classify(system, error), Vec::new()),
         Ok(destination) => {
             let mut driver = Driver::new(destination, start);
             let Err(fault) = driver.work().await else {
@@ -159,7 +131,7 @@ pub(crate) async fn run<D: Destination>(
             (fault, driver.flushes)
         }
     };
-    *shared.fault.lock() = Some(fault.clone());
+    let fault = shared.fault.get_or_init(|| fault);
     start.commands.close();
     while let Ok(command) = start.commands.try_recv() {
         if let Command::Flush { epoch, written } = command {
@@ -168,7 +140,7 @@ pub(crate) async fn run<D: Destination>(
     }
     for (_, written) in flushes {
         // A checkpoint that was given up has nobody who listens.
-        let _ = written.send(Err(fault.to_error(system)));
+        let _ = written.send(Err(fault.duplicate()));
     }
     shared.waker.wake();
 }
@@ -188,7 +160,7 @@ impl<D: Destination> Driver<D> {
         }
     }
 
-    async fn work(&mut self) -> Outcome<()> {
+    async fn work(&mut self) -> Result<()> {
         loop {
             let pause = self.destination.paused_until();
             let now = Instant::now();
@@ -210,8 +182,8 @@ impl<D: Destination> Driver<D> {
                     }
                 },
                 Some(answer) = self.requests.join_next() => {
-                    let answer = answer.map_err(|error| Fault::External(format!("request task \
-                        panicked: {error}")))?;
+                    let failed = |error| format!("request task panicked: {error}");
+                    let answer = answer.map_err(|error| Error::external(self.start.system, failed(error)))?;
                     self.answered(answer).await?;
                 }
                 () = alarm, if wake.is_some() => {}
@@ -219,7 +191,7 @@ impl<D: Destination> Driver<D> {
         }
     }
 
-    async fn take(&mut self, command: Command<D::Content>) -> Outcome<()> {
+    async fn take(&mut self, command: Command<D::Content>) -> Result<()> {
         match command {
             Command::Write(entries) => {
                 let now = Instant::now();
@@ -290,7 +262,7 @@ impl<D: Destination> Driver<D> {
         });
     }
 
-    async fn answered(&mut self, answer: Answer<D::Content>) -> Outcome<()> {
+    async fn answered(&mut self, answer: Answer<D::Content>) -> Result<()> {
         let now = Instant::now();
         let (batch, sent, failures) = (answer.batch, answer.sent, answer.failures);
         if let Some(failure) = answer.fatal {
@@ -349,27 +321,25 @@ impl<D: Destination> Driver<D> {
         mut failure: Failure,
         attempts: u32,
         overdue: Option<Duration>,
-    ) -> Outcome<()> {
+    ) -> Result<()> {
         let max_retries = self.start.options.max_retries;
-        if self.start.options.fail_on_error {
-            let why = " (not retried because 'sink.fail-on-error' is true)";
-            failure.message.push_str(why);
+        let why = if self.start.options.fail_on_error {
+            "not retried because 'sink.fail-on-error' is true".to_owned()
         } else if let Some(most) = max_retries.filter(|most| i64::from(attempts) > *most) {
-            let why = format!(" (the table allows {most} retries)");
-            failure.message.push_str(&why);
+            format!("the table allows {most} retries")
         } else if let Some(failing_for) = overdue {
-            let why = format!(" (retried for {} s)", failing_for.as_secs());
-            failure.message.push_str(&why);
+            format!("retried for {} s", failing_for.as_secs())
         } else {
             return Ok(());
-        }
+        };
+        failure.message += &format!(" ({why})");
         Err(self.give_up(failure))
     }
 
-    fn give_up(&self, failure: Failure) -> Fault {
+    fn give_up(&self, failure: Failure) -> Error {
         let context = format!("cannot write to {}", self.destination.name());
         let (system, established) = (self.start.system, &self.start.established);
-        Fault::new(established.classify(system, failure.into_error(system, &context)))
+        established.classify(system, failure.into_error(system, &context))
     }
 
     fn refused(&self, entry: &Entry<D::Content>, reason: String) -> Refused {
@@ -390,13 +360,13 @@ impl<D: Destination> Driver<D> {
     }
 
     /// The table's policy.
-    async fn refuse(&mut self, refused: Vec<Refused>) -> Outcome<()> {
+    async fn refuse(&mut self, refused: Vec<Refused>) -> Result<()> {
         let Some(first) = refused.first() else {
             return Ok(());
         };
         let (policy, reporter) = (&self.start.options.on_refusal, &self.start.metrics.refused);
         if policy.fails(reporter.diverts_errors()) {
-            return Err(Fault::Data(format!(
+            return Err(Error::Data(format!(
                 "{}: {} rejected a record: {}; to continue without rejected records, set \
                  'sink.refused-records' to 'skip' or 'dead-letter'",
                 self.start.system,
@@ -424,7 +394,7 @@ impl<D: Destination> Driver<D> {
             "skipped records that the destination rejected"
         );
         match &mut self.start.dead_letters {
-            Some(dead_letters) => dead_letters.write(&refused).await.map_err(Fault::new),
+            Some(dead_letters) => dead_letters.write(self.start.system, &refused).await,
             None => Ok(()),
         }
     }

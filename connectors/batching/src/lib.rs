@@ -97,7 +97,7 @@ pub fn changelog_key(
 /// Rows to entries, on the slot's thread.
 pub trait Encode: Send {
     /// See [`Entry::content`].
-    type Content;
+    type Content: Send + Sync + 'static;
 
     /// Appends an entry for each record. If it fails because of a row, it must not have used any [`Numbers`].
     fn encode(&mut self, batch: &Batch, out: &mut Vec<Entry<Self::Content>>) -> Result<()>;

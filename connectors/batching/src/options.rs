@@ -85,7 +85,7 @@ impl AsyncSinkOptions {
             ..*defaults
         };
         Ok(Self {
-            fail_on_error: reader.boolean("sink.fail-on-error")?.unwrap_or(false),
+            fail_on_error: reader.flag("sink.fail-on-error")?,
             ..Self::of_size(reader, &sizes)?
         })
     }

@@ -30,13 +30,8 @@ pub(crate) enum OnRefusal {
 impl OnRefusal {
     pub(crate) fn read(reader: &OptionReader<'_>) -> Result<Self> {
         let policy = reader.choice(POLICY, &["fail", "skip", "dead-letter"])?;
-        let folder = reader.text(FOLDER);
-        match (policy, folder) {
-            (Some("dead-letter"), None) => {
-                reader.required(FOLDER)?;
-                Ok(Self::Fail)
-            }
-            (Some("dead-letter"), Some(folder)) => Ok(Self::DeadLetter(folder.to_owned())),
+        match (policy, reader.text(FOLDER)) {
+            (Some("dead-letter"), _) => Ok(Self::DeadLetter(reader.required(FOLDER)?.to_owned())),
             (_, Some(_)) => {
                 Err(reader.refusal(&format!("'{FOLDER}' requires '{POLICY}' = 'dead-letter'")))
             }
@@ -98,7 +93,7 @@ impl DeadLetters {
     }
 
     /// One more file. When it returns, the records are durable.
-    pub(crate) async fn write(&mut self, refused: &[Refused]) -> Result<()> {
+    pub(crate) async fn write(&mut self, system: &'static str, refused: &[Refused]) -> Result<()> {
         let mut lines = Vec::new();
         for Refused { record, reason, .. } in refused {
             let line = json!({"table": self.table, "reason": reason, "record": record});
@@ -113,9 +108,7 @@ impl DeadLetters {
             Ok(Err(error)) => error.to_string(),
             Err(_) => format!("timed out after {WRITE_TIMEOUT:?}"),
         };
-        Err(Error::external(
-            "dead letters",
-            format!("cannot write {}: {why}", self.store.url_of(&path)),
-        ))
+        let message = format!("cannot write {}: {why}", self.store.url_of(&path));
+        Err(Error::external(system, message))
     }
 }

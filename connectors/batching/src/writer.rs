@@ -1,14 +1,13 @@
 //! The slot's side: encodes, hands over, and knows how much is still to be written.
 
 use std::future::Future;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use crossbeam_channel::Receiver;
-use parking_lot::Mutex;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
-use tokio::task::JoinHandle;
+use tokio_util::task::AbortOnDropHandle;
 use tracing::Instrument as _;
 use weir_connectors_api::{Established, SinkContext};
 use weir_connectors_formats::{Format, Registration};
@@ -39,7 +38,7 @@ pub struct AsyncSink<E: Encode> {
     changelog_key: Option<ChangelogKey>,
     commands: Option<UnboundedSender<Command<E::Content>>>,
     shared: Arc<Shared>,
-    task: JoinHandle<()>,
+    task: AbortOnDropHandle<()>,
     registration: Registration,
     numbers: Option<Numbers>,
     max_bytes: u64,
@@ -65,27 +64,19 @@ impl<E: Encode + 'static> AsyncSink<E> {
         options: AsyncSinkOptions,
         encode: E,
         connect: impl Future<Output = Result<D>> + Send + 'static,
-    ) -> Result<Self>
-    where
-        E::Content: Send + Sync,
-    {
+    ) -> Result<Self> {
         let dead_letters = match &options.on_refusal {
             OnRefusal::DeadLetter(folder) => Some(DeadLetters::open(folder, table, context)?),
             _ => None,
         };
         let (commands, receiver) = unbounded_channel();
         let shared = Arc::new(Shared {
-            fault: Mutex::new(None),
+            fault: OnceLock::new(),
             admitted_entries: AtomicU64::new(options.buffer_limit(&Throughput::default())),
             done_bytes: AtomicU64::new(0),
             waits: AtomicBool::new(false),
             waker: context.waker.clone(),
         });
-        let labels = [
-            ("job", context.info.job.to_string()),
-            ("table", table.to_owned()),
-            ("subtask", context.info.subtask.to_string()),
-        ];
         let max_bytes = MAX_BYTES
             .min(context.buffer_bytes as u64)
             .max(options.limits.bytes as u64);
@@ -100,7 +91,7 @@ impl<E: Encode + 'static> AsyncSink<E> {
             commands: receiver,
             dead_letters,
             established: Established::new(&context.info),
-            metrics: Metrics::new(&context.info, &labels),
+            metrics: Metrics::new(&context.info, table),
             clock: context.clock.clone(),
             shared: Arc::clone(&shared),
         };
@@ -111,7 +102,9 @@ impl<E: Encode + 'static> AsyncSink<E> {
             changelog_key: None,
             commands: Some(commands),
             shared,
-            task: context.runtime.spawn(run(connect, start).in_current_span()),
+            task: AbortOnDropHandle::new(
+                context.runtime.spawn(run(connect, start).in_current_span()),
+            ),
             registration: Registration::default(),
             max_bytes,
             rejected,
@@ -166,8 +159,8 @@ impl<E: Encode + 'static> AsyncSink<E> {
     fn check(&self) -> Result<()> {
         // Read first, because the driver sets its fault before it ends.
         let has_ended = self.task.is_finished();
-        match self.shared.fault.lock().as_ref() {
-            Some(fault) => Err(fault.to_error(self.system)),
+        match self.shared.fault.get() {
+            Some(fault) => Err(fault.duplicate()),
             None if has_ended && self.commands.is_some() => Err(Error::Internal(format!(
                 "{}: the sink's background task panicked",
                 self.system
@@ -177,10 +170,7 @@ impl<E: Encode + 'static> AsyncSink<E> {
     }
 }
 
-impl<E: Encode + 'static> SinkWriter for AsyncSink<E>
-where
-    E::Content: Send,
-{
+impl<E: Encode + 'static> SinkWriter for AsyncSink<E> {
     fn ready(&mut self) -> Result<bool> {
         self.check()?;
         if !self.registration.is_done()? {
@@ -253,12 +243,6 @@ where
     /// Requests under way are given up: after a failure their records are written again.
     fn close(&mut self) {
         self.commands = None;
-        self.task.abort();
-    }
-}
-
-impl<E: Encode> Drop for AsyncSink<E> {
-    fn drop(&mut self) {
         self.task.abort();
     }
 }

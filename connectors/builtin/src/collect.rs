@@ -36,10 +36,8 @@ struct CollectOptions {
 }
 
 fn read(options: OptionReader<'_>) -> Result<CollectOptions> {
-    let address = options
-        .text("collect.address")
-        .filter(|address| !address.is_empty())
-        .map(str::to_owned);
+    let address = options.owned("collect.address");
+    let address = address.filter(|address| !address.is_empty());
     let token = options.text("collect.token").unwrap_or_default().to_owned();
     let sink = options.integer("collect.sink", 0..=i64::from(u32::MAX))?;
     let sink = sink.and_then(|sink| u32::try_from(sink).ok()).unwrap_or(0);
@@ -109,12 +107,12 @@ impl SinkFactory for Factory {
             .max_encoding_message_size(limits::EXCHANGE_MESSAGE_BYTES);
         let (commands, receiver) = mpsc::unbounded_channel();
         let queued = Arc::new(AtomicUsize::new(0));
-        let failure = Failure::default();
+        let failure = Arc::default();
         let sender = Sender {
             client,
             queued: Arc::clone(&queued),
             waker: context.waker.clone(),
-            failure: failure.clone(),
+            failure: Arc::clone(&failure),
             stream: None,
         };
         let task = context.runtime.spawn(sender.run(receiver));
@@ -132,25 +130,12 @@ impl SinkFactory for Factory {
     }
 }
 
-fn external(message: String) -> Error {
-    Error::external("query client", message)
+fn timed_out() -> String {
+    format!("timed out after {CLIENT_TIMEOUT:?} waiting for the client to read rows")
 }
 
-/// First error of the task.
-#[derive(Clone, Default)]
-struct Failure(Arc<OnceLock<String>>);
-
-impl Failure {
-    fn set(&self, message: String) {
-        self.0.get_or_init(|| message);
-    }
-
-    fn check(&self) -> Result<()> {
-        match self.0.get() {
-            Some(message) => Err(external(message.clone())),
-            None => Ok(()),
-        }
-    }
+fn external(message: String) -> Error {
+    Error::external("query client", message)
 }
 
 enum Command {
@@ -167,12 +152,18 @@ struct Collect {
     /// Frames and flushes share one queue, so rows that follow a barrier cannot overtake those before it.
     commands: mpsc::UnboundedSender<Command>,
     queued: Arc<AtomicUsize>,
-    failure: Failure,
+    /// The first error of the task.
+    failure: Arc<OnceLock<String>>,
     task: JoinHandle<()>,
     runtime: Handle,
 }
 
 impl Collect {
+    fn check(&self) -> Result<()> {
+        let failure = self.failure.get();
+        failure.map_or(Ok(()), |message| Err(external(message.clone())))
+    }
+
     fn submit(&self, command: Command) -> Result<()> {
         self.queued.fetch_add(1, Ordering::Relaxed);
         let sent = self.commands.send(command);
@@ -182,7 +173,7 @@ impl Collect {
 
 impl SinkWriter for Collect {
     fn ready(&mut self) -> Result<bool> {
-        self.failure.check()?;
+        self.check()?;
         Ok(self.queued.load(Ordering::Relaxed) < QUEUE)
     }
 
@@ -201,23 +192,15 @@ impl SinkWriter for Collect {
     }
 
     fn prepare(&mut self, _: u64) -> Result<Deferred<Vec<Bytes>>> {
-        self.failure.check()?;
+        self.check()?;
         let (done, flushed) = oneshot::channel();
         self.submit(Command::Flush(done))?;
         let runtime = self.runtime.clone();
         Ok(Box::new(move || {
-            runtime.block_on(async {
-                let gone = |_| external("disconnected".to_owned());
-                let answer = tokio::time::timeout(CLIENT_TIMEOUT, flushed).await;
-                answer
-                    .map_err(|_| {
-                        external(format!(
-                            "timed out after {CLIENT_TIMEOUT:?} waiting for the client to read \
-                             rows"
-                        ))
-                    })?
-                    .map_err(gone)?
-            })?;
+            let answer =
+                runtime.block_on(async { tokio::time::timeout(CLIENT_TIMEOUT, flushed).await });
+            let answer = answer.map_err(|_| external(timed_out()))?;
+            answer.map_err(|_| external("disconnected".to_owned()))??;
             Ok(Vec::new())
         }))
     }
@@ -238,7 +221,8 @@ struct Sender {
     client: ResultServiceClient<Channel>,
     queued: Arc<AtomicUsize>,
     waker: SlotWaker,
-    failure: Failure,
+    /// The first error of the task.
+    failure: Arc<OnceLock<String>>,
     stream: Option<Push>,
 }
 
@@ -254,7 +238,7 @@ impl Sender {
                 }
             };
             if let Err(message) = result {
-                self.failure.set(message);
+                self.failure.get_or_init(|| message);
             }
             self.queued.fetch_sub(1, Ordering::Relaxed);
             self.waker.wake();
@@ -262,23 +246,15 @@ impl Sender {
     }
 
     async fn send(&mut self, frame: v1::ResultFrame) -> Result<(), String> {
-        if self.stream.is_none() {
+        let (frames, _) = self.stream.get_or_insert_with(|| {
             let (frames, receiver) = mpsc::channel(1);
             let mut client = self.client.clone();
-            let push =
-                tokio::spawn(
-                    async move { client.push(ReceiverStream::new(receiver)).await.map(drop) },
-                );
-            self.stream = Some((frames, push));
-        }
-        let Some((frames, _)) = &self.stream else {
-            return Ok(());
-        };
+            let push = async move { client.push(ReceiverStream::new(receiver)).await.map(drop) };
+            (frames, tokio::spawn(push))
+        });
         if frames.send(frame).await.is_err() {
-            return self
-                .flush()
-                .await
-                .and(Err("the result stream was closed".to_owned()));
+            self.flush().await?;
+            return Err("the result stream was closed".to_owned());
         }
         Ok(())
     }
@@ -292,9 +268,7 @@ impl Sender {
             Ok(Ok(Ok(()))) => Ok(()),
             Ok(Ok(Err(status))) => Err(status.message().to_owned()),
             Ok(Err(error)) => Err(error.to_string()),
-            Err(_) => Err(format!(
-                "timed out after {CLIENT_TIMEOUT:?} waiting for the client to read rows"
-            )),
+            Err(_) => Err(timed_out()),
         }
     }
 }

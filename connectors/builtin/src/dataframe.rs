@@ -86,10 +86,7 @@ impl SourceFactory for Factory {
     ) -> Result<SourceDescription> {
         Location::read(options)?;
         check_metadata("dataframe", schema, &[])?;
-        Ok(SourceDescription {
-            bounded: true,
-            ..SourceDescription::default()
-        })
+        Ok(SourceDescription::inserts(true))
     }
 
     /// The whole table is one split, which keeps the order of its rows.

@@ -25,7 +25,7 @@ struct PrintOptions {
 fn read(options: OptionReader<'_>) -> Result<PrintOptions> {
     let read = PrintOptions {
         identifier: options.text("print-identifier").unwrap_or("").to_owned(),
-        standard_error: options.boolean("standard-error")?.unwrap_or(false),
+        standard_error: options.flag("standard-error")?,
     };
     options.parallelism("sink.parallelism")?;
     options.finish()?;

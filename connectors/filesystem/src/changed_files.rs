@@ -1,36 +1,18 @@
 //! Decides what becomes of files that have changed or disappeared after the source had begun to read them.
 
-use std::sync::Arc;
-
-use weir_dataflow::row_problems::RowProblems;
-use weir_dataflow::{Error, OperatorInfo, Result};
+use weir_dataflow::{Error, Result};
 use weir_proto::v1;
 use weir_snapshot::Listed;
 
 use super::growth;
 use super::missing_files::MissingFiles;
+use super::pass::Table;
 use super::positions::{FileId, Position, Positions, Progress};
 use super::reader::Files;
 
 const IGNORE: &str = "set 'source.changed-files' = 'ignore'";
 
-pub(super) struct ChangedFiles {
-    table: String,
-    is_monitored: bool,
-    operator: Arc<str>,
-    problems: RowProblems,
-}
-
-impl ChangedFiles {
-    pub(super) fn new(table: &str, is_monitored: bool, info: &OperatorInfo) -> Self {
-        Self {
-            table: table.to_owned(),
-            is_monitored,
-            operator: Arc::clone(&info.name),
-            problems: info.row_problems.clone(),
-        }
-    }
-
+impl Table {
     /// Reopens the files that have grown. `missing` is of the previous listing. Returns the files whose name a new file has taken.
     ///
     /// # Errors
@@ -60,18 +42,18 @@ impl ChangedFiles {
                 replaced.push(id);
                 continue;
             }
-            let (table, url) = (&self.table, files.url_of(&file.path));
+            let (table, url) = (&self.name, files.url_of(&file.path));
             let cause = format!("table '{table}': file {url} has changed since it was read");
             let next_step = format!(
                 "Rename it to read all of it again, or {IGNORE} to do without the change, as after \
                  a copy. Only local text files of a monitored directory may grow."
             );
-            if self.is_monitored || matches!(position, Position::At(_)) {
+            if self.options.monitor_interval.is_some() || matches!(position, Position::At(_)) {
                 return Err(Error::Data(format!("{cause}. {next_step}")));
             }
             warning.get_or_insert(v1::ConnectorWarning { cause, next_step });
         }
-        self.problems.warn(&self.operator, warning);
+        self.info.row_problems.warn(&self.info.name, warning);
         Ok(replaced)
     }
 
@@ -95,7 +77,7 @@ impl ChangedFiles {
         Err(Error::Data(format!(
             "table '{}': file {} no longer exists, but only a part of it was read. Put it back, or \
              {IGNORE} to do without the rest.",
-            self.table,
+            self.name,
             files.url_of(read.path_of(id).unwrap_or_default())
         )))
     }

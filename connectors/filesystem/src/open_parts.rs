@@ -17,7 +17,6 @@ use weir_connectors_support::io_thread::Work;
 use weir_dataflow::{Error, Result};
 use weir_snapshot::Store;
 
-use super::compression::Compression;
 use super::content::Content;
 use super::options::SinkOptions;
 use super::part::Committable;
@@ -63,19 +62,13 @@ pub(super) struct OpenParts {
     /// By the folder of their partition, `""` in a table without.
     open: BTreeMap<Arc<str>, OpenPart>,
     staging: Staging,
-    staged: Vec<Committable>,
-    /// INSERT OVERWRITE commits nothing before the end, so each barrier reports the earlier files again.
-    accumulates: bool,
+    options: SinkOptions,
     /// How many more parts can be direct.
     direct_left: usize,
     backlog_bytes: usize,
     max_backlog_bytes: usize,
     clock: Clock,
-    roll_bytes: u64,
-    roll_after: Duration,
-    inactive_after: Duration,
     container: Option<Container>,
-    compression: Option<Compression>,
     schema: SchemaRef,
 }
 
@@ -105,7 +98,7 @@ impl Work<Command> for OpenParts {
 impl OpenParts {
     /// `schema` has the columns that the files hold.
     pub(super) fn new(
-        options: &SinkOptions,
+        options: SinkOptions,
         store: Store,
         schema: SchemaRef,
         context: &SinkContext,
@@ -115,17 +108,12 @@ impl OpenParts {
         Self {
             open: BTreeMap::new(),
             staging: Staging::new(store, compression, half_bytes as u64, context),
-            staged: Vec::new(),
-            accumulates: options.overwrites,
             direct_left: compression.map_or(DIRECT_PARTS, |_| DIRECT_COMPRESSED_PARTS),
             backlog_bytes: 0,
             max_backlog_bytes: half_bytes.clamp(MIN_BACKLOG_BYTES, BACKLOG_BYTES),
             clock: context.clock.clone(),
-            roll_bytes: options.roll_bytes,
-            roll_after: options.roll_after,
-            inactive_after: options.inactive_after,
             container: options.format.container(),
-            compression,
+            options,
             schema,
         }
     }
@@ -169,7 +157,7 @@ impl OpenParts {
         let handle = draft.file.as_file().try_clone();
         let handle = handle.map_err(|error| Error::io("cannot open a part file", error))?;
         let container = self.container.as_ref();
-        let content = Content::begin(handle, container, self.compression, &self.schema);
+        let content = Content::begin(handle, container, self.options.compression, &self.schema);
         Ok((draft, content.map_err(|error| self.about(folder, &error))?))
     }
 
@@ -197,15 +185,15 @@ impl OpenParts {
     fn roll(&mut self) -> Result<()> {
         let now = self.clock.steady_ms();
         let ms = |limit: Duration| i64::try_from(limit.as_millis()).unwrap_or(i64::MAX);
-        let (old, silent) = (ms(self.roll_after), ms(self.inactive_after));
-        let large = self.roll_bytes;
+        let (old, silent) = (ms(self.options.roll_after), ms(self.options.inactive_after));
+        let large = self.options.roll_bytes;
         let due = self.open.extract_if(.., |_, part| {
             part.bytes() >= large || now - part.opened_ms >= old || now - part.written_ms >= silent
         });
         for (folder, part) in due.collect::<Vec<_>>() {
             self.close(&folder, part)?;
         }
-        self.staging.poll(&mut self.staged)
+        self.staging.poll()
     }
 
     fn close(&mut self, folder: &str, part: OpenPart) -> Result<()> {
@@ -222,17 +210,18 @@ impl OpenParts {
             }
         };
         finished.map_err(|error| self.about(folder, &error))?;
-        self.staging.stage(folder, draft, &mut self.staged)
+        self.staging.stage(folder, draft)
     }
 
     fn barrier(&mut self) -> Result<Vec<Committable>> {
         while let Some((folder, part)) = self.open.pop_first() {
             self.close(&folder, part)?;
         }
-        self.staging.finish(&mut self.staged)?;
-        Ok(match self.accumulates {
-            true => self.staged.clone(),
-            false => std::mem::take(&mut self.staged),
-        })
+        self.staging.finish()?;
+        // INSERT OVERWRITE commits nothing before the end, so each barrier reports the earlier files again.
+        if self.options.overwrites {
+            return Ok(self.staging.staged.clone());
+        }
+        Ok(std::mem::take(&mut self.staging.staged))
     }
 }

@@ -117,9 +117,7 @@ fn read(options: OptionReader<'_>) -> Result<(SourceOptions, SinkOptions)> {
         last_line_delay: options
             .duration("source.last-line-delay")?
             .unwrap_or(LAST_LINE_DELAY),
-        time_ordered: options
-            .boolean("source.time-ordered-files")?
-            .unwrap_or(false),
+        time_ordered: options.flag("source.time-ordered-files")?,
         default_partition: default_partition.to_owned(),
     };
     let gathering = Gathering::read(&options)?;

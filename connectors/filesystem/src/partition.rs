@@ -6,10 +6,11 @@ use std::sync::Arc;
 
 use ahash::AHashMap;
 use arrow::array::{ArrayRef, AsArray, UInt32Array, new_null_array};
-use arrow::compute::{CastOptions, cast_with_options, take};
+use arrow::compute::{cast_with_options, take};
 use arrow::datatypes::{DataType, Field, FieldRef, Schema, SchemaRef};
 use arrow::row::{RowConverter, SortField};
 use weir_connectors_api::columns::partition_place;
+use weir_connectors_formats::STRICT;
 use weir_connectors_formats::column::Column;
 use weir_connectors_formats::parse::TimestampStandard;
 use weir_connectors_formats::scalar::{self, Mismatch, Scalar, ScalarRules};
@@ -21,12 +22,6 @@ pub(super) const DEFAULT_NAME: &str = "__DEFAULT_PARTITION__";
 const EMPTY_NAME: &str = "__EMPTY_PARTITION__";
 /// What Hive, Spark and pyarrow write for NULL.
 const HIVE_NULL: &str = "__HIVE_DEFAULT_PARTITION__";
-
-/// Casts that fail instead of giving NULL.
-const STRICT: CastOptions<'static> = CastOptions {
-    safe: false,
-    format_options: arrow::util::display::FormatOptions::new(),
-};
 
 /// Refuses partition columns that no folder can be named after.
 pub(super) fn check(schema: &Schema) -> Result<()> {

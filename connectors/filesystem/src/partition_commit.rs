@@ -85,11 +85,6 @@ impl PartitionCommit {
         self.store.put(path, Bytes::new()).await.map(|_| ())
     }
 
-    async fn tell(&self, folder: &str) -> weir_snapshot::Result<()> {
-        let path = format!("{folder}/{}", self.success_file.name);
-        self.put(&path).await
-    }
-
     async fn tell_complete(
         &self,
         time: &PartitionTime,
@@ -97,12 +92,8 @@ impl PartitionCommit {
         reached: &[Reached],
     ) -> weir_snapshot::Result<()> {
         let is_same = |reached: &&Reached| reached.checkpoint == newest.checkpoint;
-        let mut watermarks = Vec::from_iter(
-            reached
-                .iter()
-                .filter(is_same)
-                .map(|reached| reached.watermark_ms),
-        );
+        let same = reached.iter().filter(is_same);
+        let mut watermarks = Vec::from_iter(same.map(|reached| reached.watermark_ms));
         let all = newest.parallelism as usize;
         if watermarks.len() < all {
             self.put(&newest.note()).await?;
@@ -154,7 +145,8 @@ impl PartitionCommit {
             let since_ms = waits.iter().map(|(since_ms, _)| *since_ms).min();
             let since_ms = since_ms.unwrap_or_default();
             let settled = if is_complete(folder, since_ms) {
-                self.tell(folder).await?;
+                let name = &self.success_file.name;
+                self.put(&format!("{folder}/{name}")).await?;
                 &waits[..]
             } else if newest.sink == self.sink {
                 // The first one says since when, the newest one stands for those between.

@@ -51,7 +51,7 @@ impl PartitionTime {
         let trigger = options.choice("sink.partition-commit.trigger", triggers)?;
         let time = Self {
             by_clock: trigger != Some("partition-time"),
-            pattern: options.text(PATTERN).map(str::to_owned),
+            pattern: options.owned(PATTERN),
             formatter: formatter.map(str::to_owned),
             zone: Zone::parse(zone).ok_or_else(|| {
                 options.invalid(ZONE, zone, "a time zone such as 'Europe/Berlin'")

@@ -11,8 +11,9 @@ use weir_connectors_api::columns::partition_place;
 use weir_connectors_api::skipped_records::SkippedRecords;
 use weir_connectors_formats::container::{Container, InvalidRow};
 use weir_connectors_formats::{DecodeProblems, Decoded, Decoder, Layout, Skipping};
-use weir_connectors_support::io_thread::{Closed, Outlet};
+use weir_connectors_support::io_thread::Outlet;
 use weir_connectors_support::portions::{Letters, Portions};
+use weir_dataflow::OperatorInfo;
 use weir_dataflow::{Error, Result};
 use weir_snapshot::Listed;
 
@@ -57,26 +58,6 @@ pub(super) struct Rows {
     pub ends: Vec<u64>,
 }
 
-/// The reader was closed, or reading has failed.
-pub(super) enum Stop {
-    Closed,
-    Failed(Error),
-}
-
-impl From<Closed> for Stop {
-    fn from(_: Closed) -> Self {
-        Self::Closed
-    }
-}
-
-impl From<Error> for Stop {
-    fn from(error: Error) -> Self {
-        Self::Failed(error)
-    }
-}
-
-pub(super) type Outcome<T = ()> = Result<T, Stop>;
-
 /// What all files of the source have in common.
 pub(super) struct Table {
     pub name: String,
@@ -88,6 +69,7 @@ pub(super) struct Table {
     pub skipping: Skipping,
     pub skipped_records: SkippedRecords,
     pub clock: Clock,
+    pub info: OperatorInfo,
 }
 
 impl Table {
@@ -110,11 +92,7 @@ pub(super) struct Pass<'a> {
 }
 
 impl Pass<'_> {
-    pub(super) fn read_rows(
-        &self,
-        container: &Container,
-        offsets: Range<u64>,
-    ) -> Outcome<Position> {
+    pub(super) fn read_rows(&self, container: &Container, offsets: Range<u64>) -> Result<Position> {
         let mut offset = offsets.start;
         let refused = |reason: String| {
             let (table, url) = (&self.table.name, &self.source.url);
@@ -132,7 +110,7 @@ impl Pass<'_> {
                 && !self.table.skipping.skips_undecodable()
             {
                 let (row, advice) = (first_end + *index as u64, self.table.skipping.advice());
-                return Err(refused(format!("{reason} (row {row}){advice}")).into());
+                return Err(refused(format!("{reason} (row {row}){advice}")));
             }
             let (decoded, url) = (rows.decoded(), &self.source.url);
             let position = |row: usize| format!("file {url}, row {}", first_end + row as u64);
@@ -150,7 +128,7 @@ impl Pass<'_> {
         &self,
         decoder: &mut dyn Decoder,
         offsets: Range<u64>,
-    ) -> Outcome<Position> {
+    ) -> Result<Position> {
         decoder.start_file();
         let table = self.table;
         let (options, clock) = (&table.options, &table.clock);
@@ -220,7 +198,7 @@ impl Pass<'_> {
         Ok(decoded)
     }
 
-    fn emit(&self, decoded: Decoded, letters: Letters, ends: Vec<u64>) -> Outcome {
+    fn emit(&self, decoded: Decoded, letters: Letters, ends: Vec<u64>) -> Result<()> {
         let record_of_row = decoded.record_of_row.clone();
         let rows = decoded.columns.num_rows();
         let column = |key: &str, field: &Field| self.source.column(key, field, rows);
@@ -232,10 +210,7 @@ impl Pass<'_> {
                 ends,
             }))?;
         }
-        match self.outlet.is_closed() {
-            true => Err(Stop::Closed),
-            false => Ok(()),
-        }
+        self.outlet.check()
     }
 }
 

@@ -57,11 +57,15 @@ impl PendingFiles {
                 false => self.store.open_other(folder).map_err(external)?,
             };
             let sequences = stream::iter(self.sequences(files));
-            let published = sequences.map(|files| publish_in_turn(&store, files));
+            let publish_in_turn = |files: Vec<_>| {
+                let outcomes = stream::iter(files).then(|file| publish(&store, file));
+                outcomes.try_collect::<Vec<_>>()
+            };
+            let published = sequences.map(publish_in_turn);
             // Every call runs to its end: an abandoned rename could race with the next attempt.
             let published = published.buffer_unordered(PARALLEL_CALLS);
             for outcome in self.runtime.block_on(published.collect::<Vec<_>>()) {
-                missing.extend(outcome?);
+                missing.extend(outcome?.into_iter().flatten());
             }
         }
         missing.sort();
@@ -120,15 +124,6 @@ pub(super) fn lost(url: &str) -> Error {
         "filesystem",
         format!("failed to commit part file {url}: its pending file or upload no longer exists"),
     )
-}
-
-/// Returns the URLs of those that are missing.
-async fn publish_in_turn(store: &Store, files: Vec<&Committable>) -> Result<Vec<String>> {
-    let mut missing = Vec::new();
-    for file in files {
-        missing.extend(publish(store, file).await?);
-    }
-    Ok(missing)
 }
 
 /// Returns the file's URL if it is missing.

@@ -76,9 +76,7 @@ impl Pruning {
         let filter = source.filter.as_ref()?;
         let read = decode_schema(&source.read_schema).ok()?;
         let condition = Condition::of(filter, source, &read, MAX_DEPTH)?;
-        let fields = read.fields().iter();
-        let fields = fields.map(|field| Field::clone(field).with_nullable(true));
-        let schema = Arc::new(Schema::new(fields.collect::<Vec<_>>()));
+        let schema = weir_connectors_formats::nullable(&read);
         Some(Self { condition, schema })
     }
 

@@ -5,12 +5,11 @@ use std::io::{self, ErrorKind, Read, Seek, SeekFrom, Write};
 use std::ops::Range;
 use std::path::PathBuf;
 
-use bytes::Bytes;
-use futures::StreamExt;
-use futures::stream::{self, BoxStream};
+use futures::{AsyncRead, AsyncReadExt, TryStreamExt};
 use tokio::runtime::Handle;
 use weir_common::local_paths::{LocalPaths, PathError};
 use weir_connectors_api::options::quoted;
+use weir_connectors_support::io_thread::closed;
 use weir_dataflow::{Error, Result};
 use weir_snapshot::{Listed, SnapshotError, Store};
 
@@ -236,11 +235,12 @@ impl Files {
             return Ok(Box::new(io::empty()));
         }
         let pieces = self.store.read_from(&listed.path, offset);
-        Ok(Box::new(Download {
-            pieces: self.runtime.block_on(pieces).map_err(external)?,
-            piece: Bytes::new(),
-            runtime: self.runtime.clone(),
-        }))
+        let pieces = self.runtime.block_on(pieces).map_err(external)?;
+        let pieces = pieces.map_err(|error| io::Error::other(external(error)));
+        Ok(Box::new(Download(
+            pieces.into_async_read(),
+            self.runtime.clone(),
+        )))
     }
 
     fn context(&self, listed: &Listed) -> String {
@@ -249,25 +249,11 @@ impl Files {
 }
 
 /// An object of S3 as it arrives.
-struct Download {
-    pieces: BoxStream<'static, weir_snapshot::Result<Bytes>>,
-    piece: Bytes,
-    runtime: Handle,
-}
+struct Download<R>(R, Handle);
 
-impl Read for Download {
+impl<R: AsyncRead + Unpin> Read for Download<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        while self.piece.is_empty() {
-            let Some(piece) = self.runtime.block_on(self.pieces.next()) else {
-                // Decoders ask again, which a stream that has ended need not allow.
-                self.pieces = stream::empty().boxed();
-                return Ok(0);
-            };
-            self.piece = piece.map_err(|error| io::Error::other(external(error)))?;
-        }
-        let count = self.piece.len().min(buffer.len());
-        buffer[..count].copy_from_slice(&self.piece.split_to(count));
-        Ok(count)
+        self.1.block_on(AsyncReadExt::read(&mut self.0, buffer))
     }
 }
 
@@ -313,11 +299,6 @@ impl Pieces {
         take(&self.buffer[..read]);
         Ok(read > 0)
     }
-}
-
-/// Nobody gets to see it.
-fn closed() -> Error {
-    Error::internal("the reader was closed")
 }
 
 /// The same file fails again if it is at fault, as a compressed one may be.

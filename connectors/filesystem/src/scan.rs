@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use arrow::datatypes::{Field, SchemaRef};
+use arrow::datatypes::Field;
 use weir_common::local_paths::LocalPaths;
 use weir_common::metric_names::DECODE_ERRORS;
 use weir_connectors_api::SourceContext;
@@ -15,11 +15,10 @@ use weir_dataflow::{OperatorInfo, Result};
 use weir_proto::v1;
 use weir_snapshot::Listed;
 
-use super::changed_files::ChangedFiles;
 use super::missing_files::MissingFiles;
 use super::options::SourceOptions;
 use super::part::PartName;
-use super::pass::{Event, Outcome, Pass, Stop, Table};
+use super::pass::{Event, Pass, Table};
 use super::positions::{FileId, Position, Positions, Progress, Version};
 use super::pruning::Pruning;
 use super::reader::Files;
@@ -86,8 +85,6 @@ pub(super) struct Scan {
     owner: Owner,
     pruning: Option<Pruning>,
     positions: Positions,
-    /// `None` if the table ignores them.
-    changed_files: Option<ChangedFiles>,
     missing: MissingFiles,
     replay: Option<Replay>,
     local_paths: LocalPaths,
@@ -104,7 +101,11 @@ impl Scan {
         replay: Option<Replay>,
     ) -> Result<Self> {
         let (layout, info) = (Layout::new(&context.schema), &context.info);
-        let columns = table_schema(spec, &layout)?;
+        let columns = if spec.table_schema.is_empty() {
+            Arc::clone(layout.physical())
+        } else {
+            decode_schema(&spec.table_schema)?
+        };
         let reading = match options.format.container() {
             Some(container) => Reading::Rows(container),
             None => Reading::Records(options.format.decoder(layout.physical(), &columns)?),
@@ -120,9 +121,6 @@ impl Scan {
             "vertex" => info.name.to_string(),
             "subtask" => info.subtask.to_string()
         );
-        let is_monitored = options.monitor_interval.is_some();
-        let changed_files =
-            (!options.ignores_changes).then(|| ChangedFiles::new(&spec.table, is_monitored, info));
         let table = Table {
             name: spec.table.clone(),
             skipping: Skipping::new(info, options.kind),
@@ -132,6 +130,7 @@ impl Scan {
             columns,
             problems: DecodeProblems::new(info, errors),
             clock: context.clock.clone(),
+            info: info.clone(),
         };
         Ok(Self {
             table,
@@ -139,7 +138,6 @@ impl Scan {
             owner,
             pruning: Pruning::of(spec).filter(|_| !needs_all_rows),
             positions,
-            changed_files,
             missing: MissingFiles::default(),
             replay,
             local_paths: context.access.local_paths.clone(),
@@ -150,18 +148,14 @@ impl Scan {
     pub(super) fn run(mut self, files: Files, outlet: &Outlet<Event>) -> Result<()> {
         let keys = self.table.columns.metadata().values();
         let files = &files.with_partition_keys(keys.cloned().collect());
-        let outcome = if self.replay.is_some() {
+        if self.replay.is_some() {
             self.read_to_limit(files, outlet)
         } else {
             self.read_all(files, outlet)
-        };
-        match outcome {
-            Ok(()) | Err(Stop::Closed) => Ok(()),
-            Err(Stop::Failed(error)) => Err(error),
         }
     }
 
-    fn read_all(&mut self, files: &Files, outlet: &Outlet<Event>) -> Outcome {
+    fn read_all(&mut self, files: &Files, outlet: &Outlet<Event>) -> Result<()> {
         let monitor_interval = self.table.options.monitor_interval;
         let mut caught_up = false;
         if let (Some(false), Some(interval)) = (self.owner.is_the_reader(), monitor_interval) {
@@ -199,23 +193,24 @@ impl Scan {
     }
 
     /// Brings the positions in line with a listing.
-    fn compare(&mut self, files: &Files, listed: &[Listed], outlet: &Outlet<Event>) -> Outcome {
-        if let Some(changed_files) = &self.changed_files {
-            let replaced =
-                changed_files.reopen(files, listed, &self.missing, &mut self.positions)?;
+    fn compare(&mut self, files: &Files, listed: &[Listed], outlet: &Outlet<Event>) -> Result<()> {
+        let reports_changes = !self.table.options.ignores_changes;
+        if reports_changes {
+            let replaced = self
+                .table
+                .reopen(files, listed, &self.missing, &mut self.positions)?;
             self.forget(replaced, outlet)?;
         }
         self.missing.update(listed, &self.positions);
         // A job that overwrites its own input deletes those files itself.
-        if let Some(changed_files) = &self.changed_files
-            && self.positions.own_output.is_empty()
-        {
-            changed_files.check_missing(files, &self.missing, &self.positions)?;
+        if reports_changes && self.positions.own_output.is_empty() {
+            self.table
+                .check_missing(files, &self.missing, &self.positions)?;
         }
         Ok(())
     }
 
-    fn forget(&mut self, files: Vec<FileId>, outlet: &Outlet<Event>) -> Outcome {
+    fn forget(&mut self, files: Vec<FileId>, outlet: &Outlet<Event>) -> Result<()> {
         if !files.is_empty() {
             self.positions.forget(&files);
             outlet.send(Event::Forgotten(files))?;
@@ -236,12 +231,9 @@ impl Scan {
     }
 
     /// A replay lists the files once, because all before its limit exist already.
-    fn read_to_limit(&mut self, files: &Files, outlet: &Outlet<Event>) -> Outcome {
+    fn read_to_limit(&mut self, files: &Files, outlet: &Outlet<Event>) -> Result<()> {
         let is_monitored = self.table.options.monitor_interval.is_some();
-        let has_limit = self
-            .replay
-            .as_ref()
-            .is_some_and(|replay| replay.limit.is_some());
+        let has_limit = self.replay.iter().any(|replay| replay.limit.is_some());
         let listed = if is_monitored || has_limit {
             files.list()?
         } else {
@@ -283,11 +275,7 @@ impl Scan {
                 "file.size" | "file.modification-time" => None,
                 _ => file.column(key, field, 1).ok(),
             };
-            if !self
-                .pruning
-                .as_ref()
-                .is_some_and(|pruning| pruning.excludes(column))
-            {
+            if !self.pruning.iter().any(|pruning| pruning.excludes(column)) {
                 replay.report(&file.url, "it no longer exists")?;
             }
         }
@@ -313,7 +301,12 @@ impl Scan {
         Ok(listed)
     }
 
-    fn read_files(&mut self, files: &Files, unread: &[Listed], outlet: &Outlet<Event>) -> Outcome {
+    fn read_files(
+        &mut self,
+        files: &Files,
+        unread: &[Listed],
+        outlet: &Outlet<Event>,
+    ) -> Result<()> {
         let (mut skipped, mut queue) = (Positions::default(), Vec::new());
         let steps: Vec<Step> = unread.iter().map(|file| self.step(files, file)).collect();
         // What a replay leaves for later may be older than the last file that it reads.
@@ -362,7 +355,7 @@ impl Scan {
         }
     }
 
-    fn skip(&mut self, positions: Positions, outlet: &Outlet<Event>) -> Outcome {
+    fn skip(&mut self, positions: Positions, outlet: &Outlet<Event>) -> Result<()> {
         if positions.iter().next().is_some() {
             self.positions.extend(&positions);
             outlet.send(Event::Skipped(positions))?;
@@ -376,7 +369,7 @@ impl Scan {
             if version.describes(file) || growth::continues(files, file, version)? {
                 return Ok(version);
             }
-            if self.changed_files.is_some() {
+            if !self.table.options.ignores_changes {
                 let cause = "it has changed since the application read it";
                 replay.report(&files.url_of(&file.path), cause)?;
             }
@@ -386,7 +379,12 @@ impl Scan {
         growth::version(files, file, can_grow)
     }
 
-    fn read_file(&mut self, files: &Files, queued: Queued<'_>, outlet: &Outlet<Event>) -> Outcome {
+    fn read_file(
+        &mut self,
+        files: &Files,
+        queued: Queued<'_>,
+        outlet: &Outlet<Event>,
+    ) -> Result<()> {
         let Queued { file, limit, .. } = queued;
         let split = self.next_split;
         self.next_split += 1;
@@ -428,14 +426,6 @@ impl Scan {
             return self.skip(positions, outlet);
         }
         self.positions.set(&file.path, progress);
-        outlet.send(Event::Finished { split, position })?;
-        Ok(())
+        outlet.send(Event::Finished { split, position })
     }
-}
-
-fn table_schema(spec: &v1::Source, layout: &Layout) -> Result<SchemaRef> {
-    if spec.table_schema.is_empty() {
-        return Ok(Arc::clone(layout.physical()));
-    }
-    decode_schema(&spec.table_schema)
 }

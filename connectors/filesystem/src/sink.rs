@@ -27,20 +27,13 @@ pub(super) struct FileWriter {
     portions: Portions,
     rejected: Reporter,
     worker: Worker<Command>,
-    mode: Mode,
+    committer: Arc<dyn Committer>,
+    /// The committer of an INSERT OVERWRITE.
+    overwrite: Option<Arc<Overwrite>>,
+    has_all_rows: bool,
+    /// What the next barrier of an INSERT INTO says of event time; `None` if nobody asks for it.
+    reached: Option<Reached>,
     watermark_ms: i64,
-}
-
-enum Mode {
-    Append {
-        committer: Arc<FileCommitter>,
-        /// What the next barrier says of event time; `None` if nobody asks for it.
-        reached: Option<Reached>,
-    },
-    Overwrite {
-        committer: Arc<Overwrite>,
-        has_all_rows: bool,
-    },
 }
 
 impl FileWriter {
@@ -58,41 +51,39 @@ impl FileWriter {
             )));
         }
         let schema = Arc::clone(partitioner.schema());
-        let parts = OpenParts::new(&options, store.clone(), schema, &context);
         // A table without partitions has none that readers could be told of.
         let is_partitioned = !partitioner.keys().is_empty();
         let success_file = options.success_file.clone().filter(|_| is_partitioned);
-        let mode = if options.overwrites {
-            let success_file = success_file.map(|file| file.name);
+        let asks_for_time = success_file.iter().any(|file| file.time.is_some());
+        let reached = asks_for_time.then(|| Reached {
+            sink: PartName::first(&context.info).sink,
+            checkpoint: 0,
+            subtask: context.info.subtask,
+            parallelism: context.info.parallelism.max(1),
+            watermark_ms: Some(i64::MIN),
+        });
+        let overwrite = options.overwrites.then(|| {
+            let name = success_file.as_ref().map(|file| file.name.clone());
             let named = options.overwritten_partition.as_deref();
             let named = named.map(|values| partitioner.folder_with(values));
-            let partitioner = partitioner.clone();
-            let committer = Overwrite::new(store, partitioner, named, success_file, &context);
-            Mode::Overwrite {
-                committer: Arc::new(committer),
-                has_all_rows: false,
-            }
-        } else {
-            let asks_for_time = success_file
-                .as_ref()
-                .is_some_and(|file| file.time.is_some());
-            let reached = asks_for_time.then(|| Reached {
-                sink: PartName::first(&context.info).sink,
-                checkpoint: 0,
-                subtask: context.info.subtask,
-                parallelism: context.info.parallelism.max(1),
-                watermark_ms: Some(i64::MIN),
-            });
-            let committer = FileCommitter::new(store, success_file, &options, &context);
-            let committer = Arc::new(committer);
-            Mode::Append { committer, reached }
+            let (store, partitioner) = (store.clone(), partitioner.clone());
+            Arc::new(Overwrite::new(store, partitioner, named, name, &context))
+        });
+        let appending = FileCommitter::new(store.clone(), success_file, &options, &context);
+        let committer: Arc<dyn Committer> = match overwrite.clone() {
+            Some(overwrite) => overwrite,
+            None => Arc::new(appending),
         };
+        let parts = OpenParts::new(options, store, schema, &context);
         Ok(Self {
             partitioner,
             portions,
             rejected: Reporter::new(&context.info, ProblemKind::Rejected, None),
             worker: Worker::spawn("weir-files", QUEUE, context.waker, parts)?,
-            mode,
+            committer,
+            overwrite,
+            has_all_rows: false,
+            reached,
             watermark_ms: i64::MIN,
         })
     }
@@ -104,8 +95,10 @@ impl SinkWriter for FileWriter {
     }
 
     fn write(&mut self, batch: &Batch) -> Result<()> {
-        let is_surplus =
-            matches!(&self.mode, Mode::Overwrite { committer, .. } if committer.is_superfluous());
+        let is_surplus = self
+            .overwrite
+            .as_deref()
+            .is_some_and(Overwrite::is_superfluous);
         if batch.num_rows() == 0 || is_surplus {
             return Ok(());
         }
@@ -127,51 +120,35 @@ impl SinkWriter for FileWriter {
 
     fn watermark(&mut self, watermark_ms: Option<i64>) {
         self.watermark_ms = watermark_ms.unwrap_or(self.watermark_ms);
-        if let Mode::Append { reached, .. } = &mut self.mode
-            && let Some(reached) = reached
-        {
+        if let Some(reached) = &mut self.reached {
             reached.watermark_ms = watermark_ms;
         }
     }
 
     fn end_of_data(&mut self) {
-        if let Mode::Overwrite { has_all_rows, .. } = &mut self.mode {
-            *has_all_rows = true;
-        }
+        self.has_all_rows = true;
     }
 
     fn prepare(&mut self, checkpoint: u64) -> Result<Deferred<Vec<Bytes>>> {
         let files = self.worker.request("filesystem", Command::Barrier)?;
-        Ok(match &self.mode {
-            Mode::Append { reached, .. } => {
-                let reached = reached.clone().map(|reached| Reached {
-                    checkpoint,
-                    ..reached
-                });
-                Box::new(move || {
-                    let files = files()?.into_iter().map(Prepared::File);
-                    let prepared = files.chain(reached.map(Prepared::Reached));
-                    prepared.map(|it| it.encode()).collect()
-                })
+        let (overwrite, has_all_rows) = (self.overwrite.clone(), self.has_all_rows);
+        let reached = self.reached.clone().map(|reached| Reached {
+            checkpoint,
+            ..reached
+        });
+        Ok(Box::new(move || {
+            if let Some(overwrite) = overwrite {
+                let share = overwrite.share(checkpoint, files()?, has_all_rows);
+                return Ok(vec![Prepared::Share(share).encode()?]);
             }
-            Mode::Overwrite {
-                committer,
-                has_all_rows,
-            } => {
-                let (committer, has_all_rows) = (Arc::clone(committer), *has_all_rows);
-                Box::new(move || {
-                    let share = committer.share(checkpoint, files()?, has_all_rows);
-                    Ok(vec![Prepared::Share(share).encode()?])
-                })
-            }
-        })
+            let files = files()?.into_iter().map(Prepared::File);
+            let prepared = files.chain(reached.map(Prepared::Reached));
+            prepared.map(|prepared| prepared.encode()).collect()
+        }))
     }
 
     fn committer(&self) -> Option<Arc<dyn Committer>> {
-        Some(match &self.mode {
-            Mode::Append { committer, .. } => Arc::clone(committer) as Arc<dyn Committer>,
-            Mode::Overwrite { committer, .. } => Arc::clone(committer) as Arc<dyn Committer>,
-        })
+        Some(Arc::clone(&self.committer))
     }
 
     fn close(&mut self) {

@@ -68,6 +68,8 @@ pub(super) struct Staging {
     spills: SpillFiles,
     /// With the memory that each takes, oldest first.
     running: VecDeque<(JoinHandle<Result<Committable>>, u64)>,
+    /// The files that are durable.
+    pub staged: Vec<Committable>,
 }
 
 impl Staging {
@@ -86,6 +88,7 @@ impl Staging {
             max_upload_bytes: buffer_bytes.clamp(UPLOAD_BYTES, ALL_UPLOADS_BYTES),
             spills: SpillFiles::default(),
             running: VecDeque::new(),
+            staged: Vec::new(),
         }
     }
 
@@ -129,13 +132,8 @@ impl Staging {
         self.spills.create()
     }
 
-    /// Starts to make a complete file durable. While too many are under way, waits and adds those that finish to `staged`.
-    pub(super) fn stage(
-        &mut self,
-        folder: &str,
-        draft: Draft,
-        staged: &mut Vec<Committable>,
-    ) -> Result<()> {
+    /// Starts to make a complete file durable. Waits while too many are under way.
+    pub(super) fn stage(&mut self, folder: &str, draft: Draft) -> Result<()> {
         let Draft { name, file } = draft;
         let mut visible = in_folder(folder, &name.visible());
         if let Some(compression) = self.compression {
@@ -155,7 +153,7 @@ impl Staging {
         };
         while self.running.len() >= PARALLEL_FILES || self.memory() + memory > self.max_upload_bytes
         {
-            staged.extend(self.wait_for_oldest()?);
+            self.wait_for_oldest()?;
         }
         let task = if let DraftFile::Hidden(file) = file {
             let hidden = name.hidden(Stage::Pending);
@@ -180,28 +178,27 @@ impl Staging {
         self.running.iter().map(|(_, memory)| memory).sum()
     }
 
-    /// `None` if nothing is under way.
-    fn wait_for_oldest(&mut self) -> Result<Option<Committable>> {
-        let Some((task, _)) = self.running.pop_front() else {
-            return Ok(None);
-        };
-        let joined = self.runtime.block_on(task);
-        let failed = |error| Error::Internal(format!("failed to close a part file: {error}"));
-        joined.map_err(failed)?.map(Some)
+    fn wait_for_oldest(&mut self) -> Result<()> {
+        if let Some((task, _)) = self.running.pop_front() {
+            let failed = |error| Error::Internal(format!("failed to close a part file: {error}"));
+            self.staged
+                .push(self.runtime.block_on(task).map_err(failed)??);
+        }
+        Ok(())
     }
 
     /// Adds the files that are durable by now to `staged`, so that an error does not wait for the barrier.
-    pub(super) fn poll(&mut self, staged: &mut Vec<Committable>) -> Result<()> {
+    pub(super) fn poll(&mut self) -> Result<()> {
         while self.running.front().is_some_and(|it| it.0.is_finished()) {
-            staged.extend(self.wait_for_oldest()?);
+            self.wait_for_oldest()?;
         }
         Ok(())
     }
 
     /// Waits for all files and adds them to `staged`.
-    pub(super) fn finish(&mut self, staged: &mut Vec<Committable>) -> Result<()> {
-        while let Some(committable) = self.wait_for_oldest()? {
-            staged.push(committable);
+    pub(super) fn finish(&mut self) -> Result<()> {
+        while !self.running.is_empty() {
+            self.wait_for_oldest()?;
         }
         Ok(())
     }

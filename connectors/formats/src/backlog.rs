@@ -95,6 +95,14 @@ impl Backlog {
         Ok(joined.transpose()?)
     }
 
+    /// As [`Self::write_to`], for a backlog without lines.
+    pub fn write_rows(self, mut write: impl FnMut(&RecordBatch) -> Result<()>) -> Result<()> {
+        self.write_to(|portion| match portion {
+            Portion::Rows(rows) => write(rows),
+            Portion::Lines(_) => Err(Error::internal("a data file cannot hold lines")),
+        })
+    }
+
     /// Writes all rows in their order.
     pub fn write_to(mut self, mut write: impl FnMut(&Portion) -> Result<()>) -> Result<()> {
         if let Some(path) = &self.spill {

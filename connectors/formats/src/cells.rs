@@ -1,7 +1,7 @@
 //! Typed views of columns, resolved once a batch, so that writing a row asks no array for its type.
 
 use arrow::array::{
-    Array, AsArray, BinaryArray, BooleanArray, GenericStringArray, ListArray, MapArray,
+    Array, ArrayRef, AsArray, BinaryArray, BooleanArray, GenericStringArray, ListArray, MapArray,
     PrimitiveArray, StructArray,
 };
 use arrow::datatypes::{
@@ -70,6 +70,11 @@ pub struct Column<'a> {
 }
 
 impl<'a> Column<'a> {
+    /// As [`Self::new`], for each array.
+    pub fn all(arrays: &'a [ArrayRef]) -> Result<Vec<Self>> {
+        arrays.iter().map(|array| Self::new(array)).collect()
+    }
+
     /// # Errors
     /// For layouts that no SQL type has.
     pub fn new(array: &'a dyn Array) -> Result<Self> {
@@ -163,8 +168,7 @@ impl<'a> Cells<'a> {
             }
             DataType::Struct(_) => {
                 let row: &StructArray = array.as_struct();
-                let columns = row.columns().iter().map(|it| Column::new(it.as_ref()));
-                Self::Row(columns.collect::<Result<_>>()?)
+                Self::Row(Column::all(row.columns())?)
             }
             other => {
                 return Err(Error::Internal(format!(

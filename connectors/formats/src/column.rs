@@ -4,22 +4,21 @@
 use std::sync::Arc;
 
 use ahash::AHashMap;
+use arrow::array::BooleanBufferBuilder;
+use arrow::array::GenericByteArray;
 use arrow::array::{
-    ArrayRef, BinaryArray, BooleanArray, Decimal128Array, DurationMillisecondArray, Float32Array,
-    Float64Array, Int8Array, Int16Array, Int32Array, Int64Array, IntervalYearMonthArray, ListArray,
-    MapArray, NullArray, PrimitiveArray, StringArray, StructArray, Time32MillisecondArray,
-    TimestampMicrosecondArray, TimestampMillisecondArray, TimestampNanosecondArray,
-    TimestampSecondArray,
+    ArrayRef, BooleanArray, Decimal128Array, Float32Array, Float64Array, Int8Array, Int16Array,
+    Int32Array, Int64Array, ListArray, MapArray, NullArray, StructArray,
 };
-use arrow::array::{BooleanBufferBuilder, Date32Array};
+use arrow::buffer::ScalarBuffer;
 use arrow::buffer::{Buffer, NullBuffer, OffsetBuffer};
-use arrow::datatypes::{
-    ArrowPrimitiveType, DataType, Field, FieldRef, Fields, IntervalUnit, TimeUnit,
-};
-use weir_dataflow::types::LogicalType;
+use arrow::datatypes::ArrowNativeType;
+use arrow::datatypes::{BinaryType, ByteArrayType, Utf8Type};
+use arrow::datatypes::{DataType, Field, FieldRef, Fields, IntervalUnit, TimeUnit};
 use weir_dataflow::{Error, Result, variant};
 
 use super::maps::without_duplicate_keys;
+use crate::conform::retagged;
 
 /// Variable-length bytes.
 #[derive(Debug)]
@@ -71,8 +70,15 @@ impl Texts {
             .truncate(self.offsets.last().map_or(0, |end| *end as usize));
     }
 
-    fn take(&mut self) -> (Vec<i32>, Vec<u8>) {
-        (taken_offsets(&mut self.offsets), taken_vec(&mut self.bytes))
+    fn finish<T: ByteArrayType<Offset = i32>>(
+        &mut self,
+        nulls: Option<NullBuffer>,
+    ) -> Result<ArrayRef> {
+        let offsets = taken_offsets(&mut self.offsets)?;
+        let bytes = Buffer::from_vec(taken_vec(&mut self.bytes));
+        Ok(Arc::new(GenericByteArray::<T>::try_new(
+            offsets, bytes, nulls,
+        )?))
     }
 }
 
@@ -196,10 +202,7 @@ impl Column {
 
     /// The type's SQL text, for errors.
     pub fn type_name(&self) -> String {
-        LogicalType::from_field(&self.field).map_or_else(
-            || self.field.data_type().to_string(),
-            |logical| logical.to_string(),
-        )
+        crate::conform::type_name(&self.field)
     }
 
     pub fn is_empty(&self) -> bool {
@@ -297,56 +300,39 @@ impl Column {
             }
             Values::Int8(values) => Arc::new(Int8Array::new(taken(values), nulls)),
             Values::Int16(values) => Arc::new(Int16Array::new(taken(values), nulls)),
-            Values::Int32(values) => Arc::new(Int32Array::new(taken(values), nulls)),
-            Values::Int64(values) => Arc::new(Int64Array::new(taken(values), nulls)),
+            Values::Int32(values)
+            | Values::Date(values)
+            | Values::Time(values)
+            | Values::YearMonth(values) => {
+                retagged(&Int32Array::new(taken(values), nulls), data_type)?
+            }
+            Values::Int64(values) | Values::Timestamp(values, ..) | Values::DayTime(values) => {
+                retagged(&Int64Array::new(taken(values), nulls), data_type)?
+            }
             Values::Float32(values) => Arc::new(Float32Array::new(taken(values), nulls)),
             Values::Float64(values) => Arc::new(Float64Array::new(taken(values), nulls)),
             Values::Decimal(values, ..) => {
                 let array = Decimal128Array::new(taken(values), nulls);
                 Arc::new(array.with_data_type(data_type.clone()))
             }
-            Values::Text(texts) => {
-                let (offsets, bytes) = texts.take();
-                let bytes = Buffer::from_vec(bytes);
-                Arc::new(StringArray::try_new(checked(offsets)?, bytes, nulls)?)
-            }
-            Values::Binary(texts) => {
-                let (offsets, bytes) = texts.take();
-                let bytes = Buffer::from_vec(bytes);
-                Arc::new(BinaryArray::try_new(checked(offsets)?, bytes, nulls)?)
-            }
-            Values::Date(values) => Arc::new(Date32Array::new(taken(values), nulls)),
-            Values::Time(values) => Arc::new(Time32MillisecondArray::new(taken(values), nulls)),
-            Values::Timestamp(values, unit, _) => {
-                let values = taken(values);
-                match unit {
-                    TimeUnit::Second => zoned(TimestampSecondArray::new(values, nulls), data_type),
-                    TimeUnit::Millisecond => {
-                        zoned(TimestampMillisecondArray::new(values, nulls), data_type)
-                    }
-                    TimeUnit::Microsecond => {
-                        zoned(TimestampMicrosecondArray::new(values, nulls), data_type)
-                    }
-                    TimeUnit::Nanosecond => {
-                        zoned(TimestampNanosecondArray::new(values, nulls), data_type)
-                    }
-                }
-            }
-            Values::YearMonth(values) => {
-                Arc::new(IntervalYearMonthArray::new(taken(values), nulls))
-            }
-            Values::DayTime(values) => {
-                Arc::new(DurationMillisecondArray::new(taken(values), nulls))
-            }
+            Values::Text(texts) => texts.finish::<Utf8Type>(nulls)?,
+            Values::Binary(texts) => texts.finish::<BinaryType>(nulls)?,
             Values::List(offsets, element) => {
-                let offsets = checked(taken_offsets(offsets))?;
+                let offsets = taken_offsets(offsets)?;
                 let values = element.finish()?;
                 let field = Arc::clone(&element.field);
                 Arc::new(ListArray::try_new(field, offsets, values, nulls)?)
             }
             Values::Map(offsets, key, value) => {
-                let offsets = checked(taken_offsets(offsets))?;
-                finish_map(data_type, offsets, key, value, nulls)?
+                let DataType::Map(entries, ordered) = data_type.clone() else {
+                    return Err(Error::Internal(format!("{data_type} is not a map")));
+                };
+                let offsets = taken_offsets(offsets)?;
+                let fields = Fields::from(vec![Arc::clone(&key.field), Arc::clone(&value.field)]);
+                let pairs =
+                    StructArray::try_new(fields, vec![key.finish()?, value.finish()?], None)?;
+                let maps = MapArray::try_new(entries, offsets, pairs, nulls, ordered)?;
+                Arc::new(without_duplicate_keys(maps)?)
             }
             Values::Row(columns) => {
                 let DataType::Struct(fields) = data_type.clone() else {
@@ -360,9 +346,7 @@ impl Column {
     }
 }
 
-fn taken<T: arrow::datatypes::ArrowNativeType>(
-    values: &mut Vec<T>,
-) -> arrow::buffer::ScalarBuffer<T> {
+fn taken<T: ArrowNativeType>(values: &mut Vec<T>) -> ScalarBuffer<T> {
     taken_vec(values).into()
 }
 
@@ -372,14 +356,10 @@ fn taken_vec<T>(values: &mut Vec<T>) -> Vec<T> {
     std::mem::replace(values, Vec::with_capacity(room))
 }
 
-fn taken_offsets(offsets: &mut Vec<i32>) -> Vec<i32> {
-    let taken = taken_vec(offsets);
-    offsets.push(0);
-    taken
-}
-
 /// Offsets that grew beyond an i32 do not ascend any more.
-fn checked(offsets: Vec<i32>) -> Result<OffsetBuffer<i32>> {
+fn taken_offsets(kept: &mut Vec<i32>) -> Result<OffsetBuffer<i32>> {
+    let offsets = taken_vec(kept);
+    kept.push(0);
     if offsets.is_sorted() && offsets.last().is_some_and(|end| *end < i32::MAX) {
         Ok(OffsetBuffer::new(offsets.into()))
     } else {
@@ -387,10 +367,6 @@ fn checked(offsets: Vec<i32>) -> Result<OffsetBuffer<i32>> {
             "one column of a record batch exceeds 2 GiB".to_owned(),
         ))
     }
-}
-
-fn zoned<T: ArrowPrimitiveType>(array: PrimitiveArray<T>, data_type: &DataType) -> ArrayRef {
-    Arc::new(array.with_data_type(data_type.clone()))
 }
 
 /// Key and value of a map's entries.
@@ -401,21 +377,4 @@ pub fn map_fields(entries: &Field) -> Result<(&FieldRef, &FieldRef)> {
             "a map has entries of type {other}"
         ))),
     }
-}
-
-fn finish_map(
-    data_type: &DataType,
-    offsets: OffsetBuffer<i32>,
-    key: &mut Column,
-    value: &mut Column,
-    nulls: Option<NullBuffer>,
-) -> Result<ArrayRef> {
-    let DataType::Map(entries, ordered) = data_type else {
-        return Err(Error::Internal(format!("{data_type} is not a map")));
-    };
-    let fields = Fields::from(vec![Arc::clone(&key.field), Arc::clone(&value.field)]);
-    let pairs = StructArray::try_new(fields, vec![key.finish()?, value.finish()?], None)?;
-    let entries = Arc::clone(entries);
-    let maps = MapArray::try_new(entries, offsets, pairs, nulls, *ordered)?;
-    Ok(Arc::new(without_duplicate_keys(maps)?))
 }

@@ -35,7 +35,9 @@ pub mod spill_directory;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions};
-use arrow::datatypes::SchemaRef;
+use arrow::compute::CastOptions;
+use arrow::datatypes::{Field, Schema, SchemaRef};
+use arrow::error::ArrowError;
 pub use cdc::{CANAL, DEBEZIUM, Dialect, MAXWELL, is_of_value};
 pub use csv::{CSV_DELIMITERS, CsvLine, CsvLines};
 pub use layout::Layout;
@@ -83,20 +85,38 @@ impl Decoded {
 
     /// The index of the record that a row came from.
     fn record_of(&self, row: usize) -> usize {
-        let record = self
-            .record_of_row
-            .as_ref()
-            .and_then(|records| records.get(row));
+        let record = self.record_of_row.as_ref().and_then(|all| all.get(row));
         record.map_or(row, |record| *record as usize)
     }
 }
 
+/// A batch of `rows` rows, also if it has no columns.
+pub fn batch_of(
+    schema: &SchemaRef,
+    columns: Vec<ArrayRef>,
+    rows: usize,
+) -> Result<RecordBatch, ArrowError> {
+    let options = RecordBatchOptions::new().with_row_count(Some(rows));
+    RecordBatch::try_new_with_options(Arc::clone(schema), columns, &options)
+}
+
+/// The schema with NULL allowed in every field.
+pub fn nullable(schema: &Schema) -> SchemaRef {
+    let fields = schema.fields().iter();
+    let fields = fields.map(|field| Field::clone(field).with_nullable(true));
+    Arc::new(Schema::new(Vec::from_iter(fields)))
+}
+
+/// Casts that fail instead of giving NULL.
+pub const STRICT: CastOptions<'static> = CastOptions {
+    safe: false,
+    format_options: arrow::util::display::FormatOptions::new(),
+};
+
 /// Rows without kinds, row i from record i.
 fn decoded(schema: &SchemaRef, arrays: Vec<ArrayRef>, rows: usize) -> Result<Decoded, DecodeError> {
-    let options = RecordBatchOptions::new().with_row_count(Some(rows));
-    RecordBatch::try_new_with_options(Arc::clone(schema), arrays, &options)
-        .map(Decoded::inserts)
-        .map_err(DecodeError::of_batch)
+    let columns = batch_of(schema, arrays, rows).map_err(DecodeError::of_batch)?;
+    Ok(Decoded::inserts(columns))
 }
 
 /// Why a record can't be decoded. Never holds the record's content.

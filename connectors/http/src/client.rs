@@ -66,14 +66,12 @@ impl ClientOptions {
     /// Also reads the timeout and the headers of Flink's HTTP connector. `usage` is `sink.` or `source.lookup.`.
     pub(crate) fn read_http(reader: &OptionReader<'_>, prefix: &str, usage: &str) -> Result<Self> {
         let key = |name: &str| format!("{prefix}{usage}{name}");
-        let remedy = format!(
-            "set a token in the option '{}'",
-            key("header.Authorization")
-        );
+        let header = key("header.");
+        let remedy = format!("set a token in the option '{header}Authorization'");
         reader.refuse(&format!("{prefix}security.oidc.token.request"), &remedy)?;
         let mut options = Self::read(reader, prefix, timeout(reader, &key("request.timeout"))?)?;
-        let is_raw = reader.boolean(&key("use-raw-authorization-header"))? == Some(true);
-        for (name, value) in reader.with_prefix(&key("header.")) {
+        let is_raw = reader.flag(&key("use-raw-authorization-header"))?;
+        for (name, value) in reader.with_prefix(&header) {
             let value = value.trim();
             let scheme = value.split(' ').next().unwrap_or_default().to_lowercase();
             let is_login = name.eq_ignore_ascii_case("authorization")
@@ -83,8 +81,7 @@ impl ClientOptions {
             options.set_header(name, value).ok_or_else(|| {
                 // Without the value, which may be a secret.
                 Error::Config(format!(
-                    "option '{}{name}' is not a valid HTTP header",
-                    key("header.")
+                    "option '{header}{name}' is not a valid HTTP header"
                 ))
             })?;
         }
@@ -194,23 +191,15 @@ fn secrets(headers: &HeaderMap, url: &str) -> Vec<String> {
         let token = value.split_once(' ').map_or(&*value, |(_, token)| token);
         let login = STANDARD.decode(token).unwrap_or_default();
         let login = String::from_utf8_lossy(&login);
-        secrets.extend(
-            login
-                .split_once(':')
-                .map(|(_, password)| password.to_owned()),
-        );
-        secrets.push(token.to_owned());
+        let password = login.split_once(':').map(|(_, password)| password);
+        secrets.extend(password.into_iter().chain([token]).map(str::to_owned));
     }
     if let Ok(url) = Url::parse(url) {
         let segments = url.path().split('/').filter(|segment| segment.len() >= 12);
         let parameters = url.query().unwrap_or_default().split('&');
         let values = parameters.map(|pair| pair.split_once('=').map_or(pair, |(_, value)| value));
-        secrets.extend(
-            segments
-                .chain(values)
-                .chain(url.password())
-                .map(str::to_owned),
-        );
+        let written = segments.chain(values).chain(url.password());
+        secrets.extend(written.map(str::to_owned));
         secrets.extend(url.query_pairs().map(|(_, value)| value.into_owned()));
     }
     secrets.retain(|secret| secret.len() >= 4);

@@ -42,14 +42,12 @@ impl Endpoint {
             let is_wrong = error.is_connect()
                 && !self.has_answered.load(Ordering::Relaxed)
                 && self.first_failure.get_or_init(Instant::now).elapsed() > FIRST_CONTACT;
-            failure(
-                if is_wrong {
-                    Class::Unknown
-                } else {
-                    Class::Transient
-                },
-                reason(error),
-            )
+            let class = if is_wrong {
+                Class::Unknown
+            } else {
+                Class::Transient
+            };
+            Failure::without_code(class, reason(error))
         })?;
         self.has_answered.store(true, Ordering::Relaxed);
         Ok(answer)
@@ -58,29 +56,18 @@ impl Endpoint {
     /// Of a response that is no success. One without a meaning ends the attempt, and its error has the `remedy`.
     pub(crate) fn judge(&self, answer: &Answer, meaning: Option<Meaning>, remedy: &str) -> Failure {
         let message = format!("{}{}", answer.status, self.client.said(&answer.content));
-        match (meaning, retry_after(&answer.headers, SystemTime::now())) {
-            (Some(Meaning::Rejected), _) => rejection(&message),
+        let class = match (meaning, retry_after(&answer.headers, SystemTime::now())) {
+            (Some(Meaning::Rejected), _) => return rejection(&message),
             (Some(Meaning::Again), Some(pause)) => {
                 let mut until = self.paused_until.lock();
                 *until = (*until).max(Some(Instant::now() + pause));
-                failure(Class::Throttled, message)
+                Class::Throttled
             }
-            (Some(Meaning::Again), None) if answer.status == 429 => {
-                failure(Class::Throttled, message)
-            }
-            (Some(Meaning::Again), None) => failure(Class::Transient, message),
-            _ => failure(Class::Fatal, format!("{message}; {remedy}")),
-        }
-    }
-}
-
-/// One for which no record is to blame.
-pub(crate) fn failure(class: Class, message: String) -> Failure {
-    let code = String::new();
-    Failure {
-        class,
-        code,
-        message,
+            (Some(Meaning::Again), None) if answer.status == 429 => Class::Throttled,
+            (Some(Meaning::Again), None) => Class::Transient,
+            _ => return Failure::without_code(Class::Fatal, format!("{message}; {remedy}")),
+        };
+        Failure::without_code(class, message)
     }
 }
 

@@ -78,10 +78,11 @@ impl<'a> Change<'a> {
             written.extend(positions);
         }
         let output = |directory: &str, extension: &str| {
-            let name = rand::random::<u128>();
-            table
-                .file_io()
-                .new_output(format!("{directory}/{name:032x}-deletes.{extension}"))
+            let url = format!(
+                "{directory}/{:032x}-deletes.{extension}",
+                rand::random::<u128>()
+            );
+            table.file_io().new_output(url)
         };
         let files = if has_vectors && !written.is_empty() {
             let vectors = written.iter().map(|(data, rows)| (data.url(), rows));
@@ -103,11 +104,10 @@ impl<'a> Change<'a> {
                 .referenced_data_file(Some(data.url().clone()))
                 .lower_bounds(bounds.clone())
                 .upper_bounds(bounds);
-            let file = shape::build(file.build())?;
+            let file = shape::build(&file)?;
             let positions = [(data.url().clone(), rows)].into();
-            self.target
-                .cache
-                .remember(contents::id_of(&file), positions);
+            let id = contents::id_of(&file);
+            self.target.cache.remember(id, positions);
             self.added.push((Arc::clone(&data.shape), file));
         }
         Ok(())
@@ -127,10 +127,8 @@ impl<'a> Change<'a> {
         if rows.is_empty() {
             return Ok((Vec::new(), None));
         }
-        let own = contents
-            .deletes_of(&data)
-            .filter(|delete| delete.target.is_some());
-        let mut removed = Vec::from_iter(own.cloned());
+        let deletes = contents.deletes_of(&data).cloned();
+        let mut removed = Vec::from_iter(deletes.filter(|delete| delete.target.is_some()));
         if earlier.len() + rows.len() == data.rows && contents.data.contains_key(data.url()) {
             removed.push(data);
             return Ok((removed, None));

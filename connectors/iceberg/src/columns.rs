@@ -44,12 +44,9 @@ impl Columns {
             adds_dropped: declared.adds_dropped_columns,
             additions: Vec::new(),
         };
-        let columns = match_fields(
-            ("", None),
-            declared.schema.as_struct().fields(),
-            table.current_schema().as_struct().fields(),
-            &mut evolution,
-        )?;
+        let [declared, stored] =
+            [&declared.schema, &**table.current_schema()].map(|schema| schema.as_struct().fields());
+        let columns = evolution.match_fields(("", None), declared, stored)?;
         Ok((Self::from(columns), evolution.additions))
     }
 
@@ -78,10 +75,8 @@ impl Columns {
             let all = UInt32Array::from_iter_values(0..rows.num_rows() as u32);
             convert(take_record_batch(rows, &all)?)
         })?;
-        Ok(RecordBatch::try_new(
-            Arc::clone(&self.schema),
-            converted.columns().to_vec(),
-        )?)
+        let (_, columns, _) = converted.into_parts();
+        Ok(RecordBatch::try_new(Arc::clone(&self.schema), columns)?)
     }
 }
 
@@ -93,10 +88,8 @@ impl From<Vec<Column>> for Columns {
 }
 
 fn match_ids(found: &Fields, wanted: &Fields) -> Option<Vec<Column>> {
-    let ids: Vec<i32> = found
-        .iter()
-        .map(|field| id_of(field))
-        .collect::<Option<_>>()?;
+    let ids = found.iter().map(|field| id_of(field));
+    let ids: Vec<i32> = ids.collect::<Option<_>>()?;
     let column = |field: &FieldRef| {
         let source = ids.iter().position(|id| Some(*id) == id_of(field));
         let children = match (source.map(|at| found[at].data_type()), field.data_type()) {
@@ -106,12 +99,11 @@ fn match_ids(found: &Fields, wanted: &Fields) -> Option<Vec<Column>> {
                 match_ids(&found, &wanted)?
             }
             (Some(DataType::Map(found, _)), DataType::Map(wanted, _)) => {
-                match (found.data_type(), wanted.data_type()) {
-                    (DataType::Struct(found), DataType::Struct(wanted)) => {
-                        match_ids(found, wanted)?
-                    }
-                    _ => return None,
-                }
+                let [found, wanted] = [found, wanted].map(|entries| match entries.data_type() {
+                    DataType::Struct(pair) => Some(pair),
+                    _ => None,
+                });
+                match_ids(found?, wanted?)?
             }
             (Some(_), wanted) if wanted.is_nested() => return None,
             _ => Vec::new(),
@@ -127,10 +119,7 @@ fn match_ids(found: &Fields, wanted: &Fields) -> Option<Vec<Column>> {
 }
 
 fn fields_of(columns: &[Column]) -> Fields {
-    columns
-        .iter()
-        .map(|column| Arc::clone(&column.field))
-        .collect()
+    Fields::from_iter(columns.iter().map(|column| Arc::clone(&column.field)))
 }
 
 fn path_of(parent: &str, field: &NestedField) -> String {
@@ -163,94 +152,93 @@ impl Evolution<'_> {
             let names = Vec::from_iter(fields.iter().map(|field| field.name.as_str()));
             Some(fields.get(conform::find(&names, name, siblings).ok()??)?.id)
         };
-        let found = self
-            .table
-            .schemas_iter()
-            .filter_map(|schema| Some((schema.schema_id(), id_in(schema)?)));
+        let schemas = self.table.schemas_iter();
+        let found = schemas.filter_map(|schema| Some((schema.schema_id(), id_in(schema)?)));
         found.max().map(|(_, id)| id)
     }
-}
 
-/// The parent has a path and an ID, except for the table itself.
-fn match_fields(
-    (parent, parent_id): (&str, Option<i32>),
-    declared: &[NestedFieldRef],
-    stored: &[NestedFieldRef],
-    evolution: &mut Evolution<'_>,
-) -> Result<Vec<Column>> {
-    let names: Vec<&str> = stored.iter().map(|field| field.name.as_str()).collect();
-    let siblings: Fields = declared
-        .iter()
-        .map(|field| Field::new(&field.name, DataType::Null, true))
-        .collect();
-    let mut sources: Vec<Option<usize>> = vec![None; stored.len()];
-    let mut unmatched = Vec::new();
-    for (source, field) in declared.iter().enumerate() {
-        let path = path_of(parent, field);
-        let found = conform::find(&names, &field.name, &siblings)
-            .map_err(|misfit| refused(&path, &format!("is ambiguous: {misfit}")))?;
-        match found {
-            Some(index) if sources[index].is_some() => {
-                return Err(refused(
-                    &path,
-                    "differs from another only in case; spell both as in the table",
-                ));
+    /// The parent has a path and an ID, except for the table itself.
+    fn match_fields(
+        &mut self,
+        (parent, parent_id): (&str, Option<i32>),
+        declared: &[NestedFieldRef],
+        stored: &[NestedFieldRef],
+    ) -> Result<Vec<Column>> {
+        let names: Vec<&str> = stored.iter().map(|field| field.name.as_str()).collect();
+        let siblings: Fields = declared
+            .iter()
+            .map(|field| Field::new(&field.name, DataType::Null, true))
+            .collect();
+        let mut sources: Vec<Option<usize>> = vec![None; stored.len()];
+        let mut unmatched = Vec::new();
+        for (source, field) in declared.iter().enumerate() {
+            let path = path_of(parent, field);
+            let found = conform::find(&names, &field.name, &siblings)
+                .map_err(|misfit| refused(&path, &format!("is ambiguous: {misfit}")))?;
+            match found {
+                Some(index) if sources[index].is_some() => {
+                    let reason = "differs from another only in case; spell both as in the table";
+                    return Err(refused(&path, reason));
+                }
+                Some(index) => sources[index] = Some(source),
+                None => unmatched.push((source, field)),
             }
-            Some(index) => sources[index] = Some(source),
-            None => unmatched.push((source, field)),
         }
-    }
-    for (source, field) in unmatched {
-        let former = evolution.former_id(parent_id, &field.name, &siblings);
-        match stored.iter().position(|other| Some(other.id) == former) {
-            // Another engine has renamed it. If the job declares both names, the old one is a new column.
-            Some(index) if sources[index].is_none() => sources[index] = Some(source),
-            None if former.is_some() && !evolution.adds_dropped => {
-                return Err(refused(
-                    &path_of(parent, field),
-                    "was dropped from the table; remove it from the declaration, or set \
+        for (source, field) in unmatched {
+            let former = self.former_id(parent_id, &field.name, &siblings);
+            match stored.iter().position(|other| Some(other.id) == former) {
+                // Another engine has renamed it. If the job declares both names, the old one is a new column.
+                Some(index) if sources[index].is_none() => sources[index] = Some(source),
+                None if former.is_some() && !self.adds_dropped => {
+                    return Err(refused(
+                        &path_of(parent, field),
+                        "was dropped from the table; remove it from the declaration, or set \
                      'sink.dropped-columns' = 'add' to add it again",
-                ));
+                    ));
+                }
+                _ => self.additions.push(addition(parent, field)?),
             }
-            _ => evolution.additions.push(addition(parent, field)?),
         }
-    }
-    let mut columns = Vec::new();
-    for (field, source) in stored.iter().zip(sources) {
-        let path = path_of(parent, field);
-        let children = match source {
-            Some(index) => match_types(
-                (&path, field.id),
-                &declared[index].field_type,
-                &field.field_type,
-                evolution,
-            )?,
-            None if field.required || field.write_default.is_some() => {
-                return Err(refused(
-                    &path,
-                    "is required or has a default value in the table; declare it and give it a value",
-                ));
+        let mut columns = Vec::new();
+        for (field, source) in stored.iter().zip(sources) {
+            let path = path_of(parent, field);
+            let given = source.map(|index| &*declared[index].field_type);
+            let children = match (given, &*field.field_type) {
+                (Some(Type::Primitive(from)), Type::Primitive(to)) if fits(from, to) => Vec::new(),
+                (Some(from @ Type::Struct(_)), to @ Type::Struct(_))
+                | (Some(from @ Type::List(_)), to @ Type::List(_))
+                | (Some(from @ Type::Map(_)), to @ Type::Map(_)) => {
+                    self.match_fields((&path, Some(field.id)), &children(from), &children(to))?
+                }
+                (Some(from), to) => {
+                    let reason = format!(
+                        "has type {to} in the table, which cannot hold the declared {from}; change the declaration or the table"
+                    );
+                    return Err(refused(&path, &reason));
+                }
+                (None, _) if field.required || field.write_default.is_some() => {
+                    let reason = "is required or has a default value in the table; declare it and give it a value";
+                    return Err(refused(&path, reason));
+                }
+                (None, _) => Vec::new(),
+            };
+            if let Some(field) = arrow_field(field).map(Arc::new) {
+                columns.push(Column {
+                    path,
+                    field,
+                    source,
+                    children,
+                });
             }
-            None => Vec::new(),
-        };
-        if let Some(field) = arrow_field(field).map(Arc::new) {
-            columns.push(Column {
-                path,
-                field,
-                source,
-                children,
-            });
         }
+        Ok(columns)
     }
-    Ok(columns)
 }
 
 fn addition(parent: &str, field: &NestedField) -> Result<AddColumn> {
     if field.required {
-        return Err(refused(
-            &path_of(parent, field),
-            "is not in the table, and only nullable columns can be added; remove NOT NULL",
-        ));
+        let reason = "is not in the table, and only nullable columns can be added; remove NOT NULL";
+        return Err(refused(&path_of(parent, field), reason));
     }
     let column = AddColumn::builder()
         .name(field.name.as_str())
@@ -260,32 +248,6 @@ fn addition(parent: &str, field: &NestedField) -> Result<AddColumn> {
     } else {
         column.parent(parent).build()
     })
-}
-
-fn match_types(
-    (path, id): (&str, i32),
-    declared: &Type,
-    stored: &Type,
-    evolution: &mut Evolution<'_>,
-) -> Result<Vec<Column>> {
-    match (declared, stored) {
-        (Type::Primitive(from), Type::Primitive(to)) if fits(from, to) => Ok(Vec::new()),
-        (Type::Struct(_), Type::Struct(_))
-        | (Type::List(_), Type::List(_))
-        | (Type::Map(_), Type::Map(_)) => match_fields(
-            (path, Some(id)),
-            &children(declared),
-            &children(stored),
-            evolution,
-        ),
-        _ => Err(refused(
-            path,
-            &format!(
-                "has type {stored} in the table, which cannot hold the declared {declared}; change \
-             the declaration or the table"
-            ),
-        )),
-    }
 }
 
 fn children(parent: &Type) -> Vec<NestedFieldRef> {
@@ -299,24 +261,20 @@ fn children(parent: &Type) -> Vec<NestedFieldRef> {
 
 /// The fields of a NULL row are NULL in the result.
 fn convert_row(columns: &[Column], rows: &StructArray) -> Result<StructArray> {
-    let is_absent = rows
-        .nulls()
-        .map(|nulls| BooleanArray::new(!nulls.inner(), None));
-    let converted = columns
-        .iter()
-        .map(|column| match (column.source, &is_absent) {
-            (None, _) => Ok(new_null_array(column.field.data_type(), rows.len())),
-            (Some(index), None) => column.convert(rows.column(index), 0),
-            (Some(index), Some(mask)) => {
-                column.convert(&nullif(rows.column(index), mask)?, rows.null_count())
-            }
-        });
-    let converted = converted.collect::<Result<_>>()?;
-    Ok(StructArray::try_new(
-        fields_of(columns),
-        converted,
-        rows.nulls().cloned(),
-    )?)
+    let nulls = rows.nulls().cloned();
+    let is_absent = nulls
+        .as_ref()
+        .map(|nulls| !nulls.inner())
+        .map(BooleanArray::from);
+    let convert = |column: &Column| match (column.source, &is_absent) {
+        (None, _) => Ok(new_null_array(column.field.data_type(), rows.len())),
+        (Some(index), None) => column.convert(rows.column(index), 0),
+        (Some(index), Some(mask)) => {
+            column.convert(&nullif(rows.column(index), mask)?, rows.null_count())
+        }
+    };
+    let converted = columns.iter().map(convert).collect::<Result<_>>()?;
+    Ok(StructArray::try_new(fields_of(columns), converted, nulls)?)
 }
 
 impl Column {
@@ -334,24 +292,15 @@ impl Column {
             (DataType::List(field), [element]) => {
                 let lists = values.as_list::<i32>();
                 let elements = element.convert(lists.values(), 0)?;
-                let lists = ListArray::try_new(
-                    Arc::clone(field),
-                    lists.offsets().clone(),
-                    elements,
-                    nulls,
-                )?;
+                let (field, offsets) = (Arc::clone(field), lists.offsets().clone());
+                let lists = ListArray::try_new(field, offsets, elements, nulls)?;
                 Ok(Arc::new(lists))
             }
             (DataType::Map(field, _), pair) => {
                 let maps = values.as_map();
                 let entries = convert_row(pair, maps.entries())?;
-                let maps = MapArray::try_new(
-                    Arc::clone(field),
-                    maps.offsets().clone(),
-                    entries,
-                    nulls,
-                    false,
-                )?;
+                let (field, offsets) = (Arc::clone(field), maps.offsets().clone());
+                let maps = MapArray::try_new(field, offsets, entries, nulls, false)?;
                 Ok(Arc::new(maps))
             }
             (stored, _) => conform::column(values, &self.field, Purpose::Write).map_err(|misfit| {

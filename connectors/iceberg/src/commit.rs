@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use futures::future::join_all;
+use futures::future::{join_all, ok};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use metrics::{Counter, Gauge, Label};
 use parking_lot::Mutex;
@@ -18,16 +18,16 @@ use weir_connectors_api::retry::Retry;
 use weir_dataflow::{Committer, Error, Leftovers, OperatorInfo, Result};
 use weir_proto::v1::CommitStatus;
 
-use crate::catalog::error::{Fallible, Fault};
+use crate::catalog::error::Fallible;
 use crate::change::Change;
 use crate::declaration::Declaration;
 use crate::ledger::{self, Ledger, Status};
 use crate::maintenance::Maintainer;
-use crate::notes::{Notes, Outcome};
+use crate::notes::{Note, Notes, Outcome};
 use crate::share::{self, Share, decode};
 use crate::target::{Target, Turn, failure, recoverable};
 use crate::version::Version;
-use crate::{PARALLEL_CALLS, external, snapshot, upsert};
+use crate::{PARALLEL_CALLS, external, snapshot, upsert, wait_at_most};
 
 /// With the wait for notes, this stays within the time that the job manager allows for a commit.
 const RETRY: Retry = Retry::CALLS.timeout(Duration::from_secs(60));
@@ -47,7 +47,7 @@ pub(crate) struct IcebergCommitter {
     /// The latest share of each writer that is known to be committed. The lock also orders this subtask's commits.
     committed: Mutex<HashMap<String, u64>>,
     /// Only subtask 0 has one.
-    maintainer: Option<Maintainer>,
+    maintainer: Option<Arc<Maintainer>>,
     /// This subtask's input is complete.
     has_ended: AtomicBool,
     closed: CancellationToken,
@@ -107,9 +107,8 @@ impl IcebergCommitter {
     }
 
     fn wait<T>(&self, work: impl Future<Output = T>) -> Result<T> {
-        let outcome = self
-            .runtime
-            .block_on(self.closed.run_until_cancelled(Box::pin(work)));
+        let work = self.closed.run_until_cancelled(Box::pin(work));
+        let outcome = self.runtime.block_on(work);
         outcome.ok_or_else(|| external("the sink was closed during a commit".to_owned()))
     }
 
@@ -147,13 +146,11 @@ impl IcebergCommitter {
                 pending.push(share);
             }
         }
-        let failed = |fault: Fault| failure("commit to", &self.target.name, &fault.0);
-        if pending.is_empty()
-            || self
-                .send(&mut turn, &version, &pending)
-                .await
-                .map_err(failed)?
-        {
+        if pending.is_empty() {
+            return Ok(version);
+        }
+        let sent = self.send(&mut turn, &version, &pending).await;
+        if sent.map_err(|fault| failure("commit to", &self.target.name, &fault.0))? {
             return Ok(version);
         }
         Err(external(format!(
@@ -171,22 +168,14 @@ impl IcebergCommitter {
                 change.add_share(share)?;
             }
         }
-        let mut ledger = version.ledger.clone();
+        let (mut ledger, job) = (version.ledger.clone(), self.info.job.as_str());
         ledger.record(shares);
-        snapshot::commit(
-            change,
-            &mut turn.merger,
-            self.info.job.as_str(),
-            Some(&ledger),
-        )
-        .await
+        snapshot::commit(change, &mut turn.merger, job, Some(&ledger)).await
     }
 
     fn is_pending(&self, share: &Share, ledger: &Ledger) -> Result<bool> {
-        let file = share
-            .all_files()
-            .next()
-            .map_or("", |file| file.url.as_str());
+        let first = share.all_files().next();
+        let file = first.map_or("", |file| file.url.as_str());
         if share.table_uuid != self.target.uuid {
             return Err(self.loss(&format!(
                 "{file} was written for the table with UUID {}, which has been dropped or replaced",
@@ -246,20 +235,15 @@ impl IcebergCommitter {
 
     /// Other engines delete unreferenced files, and committing a missing one would break every query.
     async fn missing_files(&self, shares: &[Share]) -> Result<HashSet<String>> {
-        let own = shares
-            .iter()
-            .filter(|share| share.table_uuid == self.target.uuid);
-        let missing = stream::iter(own.flat_map(Share::all_files)).map(|file| async {
+        let is_own = |share: &&Share| share.table_uuid == self.target.uuid;
+        let files = shares.iter().filter(is_own).flat_map(Share::all_files);
+        let checks = stream::iter(files).map(|file| async {
             let exists = self.target.table.file_io().exists(&file.url).await?;
             Ok((!exists).then(|| file.url.clone()))
         });
-        let missing = missing
-            .buffered(PARALLEL_CALLS)
-            .try_collect::<Vec<_>>()
-            .await;
-        missing
-            .map(|urls| urls.into_iter().flatten().collect())
-            .map_err(|error| failure("check the files of", &self.target.name, &error))
+        let checks = checks.buffered(PARALLEL_CALLS);
+        let missing = checks.try_filter_map(ok).try_collect().await;
+        missing.map_err(|error| failure("check the files of", &self.target.name, &error))
     }
 
     fn notes(&self) -> Notes<'_> {
@@ -275,9 +259,8 @@ impl IcebergCommitter {
         let others =
             (1..self.info.parallelism).map(|subtask| notes.wait_for(subtask, checkpoint, PATIENCE));
         let posted = self.wait(join_all(others))?;
-        let have_ended = posted
-            .iter()
-            .all(|note| note.as_ref().is_some_and(|note| note.has_ended));
+        let has_ended = |note: &Option<Note>| note.as_ref().is_some_and(|note| note.has_ended);
+        let have_ended = posted.iter().all(has_ended);
         shares.extend(posted.into_iter().flatten().flat_map(|note| note.shares));
         // Without shares, the table is not loaded.
         let has_shares = !shares.is_empty();
@@ -342,11 +325,8 @@ impl Committer for IcebergCommitter {
 
     /// Keys move between subtasks, so whichever commits first must apply the upserts of all predecessors before its own.
     fn take_over(&self, all: &[Bytes], own: &[Bytes]) -> Result<Vec<Bytes>> {
-        let mut shares = decode(if self.target.layout.key.is_some() {
-            all
-        } else {
-            own
-        })?;
+        let is_upsert = self.target.layout.key.is_some();
+        let mut shares = decode(if is_upsert { all } else { own })?;
         share::arrange(&mut shares);
         share::encode(&shares)
     }
@@ -354,16 +334,16 @@ impl Committer for IcebergCommitter {
     /// The note of subtask 0 stays, because others may still be waiting for it.
     fn abort_leftovers(&self, of: Leftovers) -> Result<()> {
         if of == Leftovers::AllAttempts && self.info.subtask == 0 {
-            self.maintainer.iter().for_each(Maintainer::join);
+            if let Some(maintainer) = &self.maintainer {
+                maintainer.join();
+            }
             if let Ok(mut turn) = self.target.turn.try_lock() {
                 *turn = Turn::default();
             }
             let notes = self.notes();
             let removal = join_all((1..self.info.parallelism).map(|subtask| notes.remove(subtask)));
             // A note that stays is harmless, and the job may have no right to delete.
-            let _ = self
-                .runtime
-                .block_on(async { tokio::time::timeout(PATIENCE, removal).await });
+            wait_at_most(&self.runtime, PATIENCE, removal);
         }
         Ok(())
     }

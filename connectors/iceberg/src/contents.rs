@@ -56,11 +56,7 @@ pub(crate) struct Entry {
 impl Entry {
     /// A file that is about to be committed.
     pub(crate) fn new(file: &DataFile, shape: &Arc<Shape>, key: &[i32]) -> Self {
-        let bounds = |id: i32| {
-            file.lower_bounds()
-                .get(&id)
-                .zip(file.upper_bounds().get(&id))
-        };
+        let bounds = |id: i32| Some((file.lower_bounds().get(&id)?, file.upper_bounds().get(&id)?));
         let path = bounds(PATH).and_then(|(lower, upper)| match lower.literal() {
             PrimitiveLiteral::String(path) if lower == upper => Some(path.clone()),
             _ => None,
@@ -80,6 +76,7 @@ impl Entry {
             Some((*id, lower.clone(), upper.clone()))
         });
         let is_positional = file.content_type() == DataContentType::PositionDeletes;
+        let target = file.referenced_data_file().or(path);
         Self {
             id: id_of(file),
             content: file.content_type(),
@@ -91,10 +88,7 @@ impl Entry {
             shape: Arc::clone(shape),
             partition: file.partition().clone(),
             place: (shape.spec.spec_id(), widened.collect()),
-            target: file
-                .referenced_data_file()
-                .or(path)
-                .filter(|_| is_positional),
+            target: target.filter(|_| is_positional),
             equality_ids,
             manifest: Arc::default(),
             blob: blob.map(|(start, length)| start as u64..start.saturating_add(length) as u64),
@@ -148,10 +142,8 @@ pub(crate) struct Contents {
 
 impl Contents {
     pub(crate) fn deletes(&self) -> impl Iterator<Item = &Arc<Entry>> {
-        self.targeted
-            .values()
-            .chain(self.by_scope.values())
-            .flatten()
+        let lists = self.targeted.values().chain(self.by_scope.values());
+        lists.flatten()
     }
 
     pub(crate) fn deletes_of<'a>(
@@ -160,10 +152,13 @@ impl Contents {
     ) -> impl Iterator<Item = &'a Arc<Entry>> {
         let scopes = [None, Some(data.place.clone())].map(|scope| self.by_scope.get(&scope));
         let lists = scopes.into_iter().chain([self.targeted.get(data.url())]);
-        lists
-            .flatten()
-            .flatten()
-            .filter(|delete| delete.applies_to(data))
+        let deletes = lists.flatten().flatten();
+        deletes.filter(|delete| delete.applies_to(data))
+    }
+
+    pub(crate) fn has_equality_deletes(&self, data: &Entry) -> bool {
+        let mut deletes = self.deletes_of(data);
+        deletes.any(|delete| delete.is_equality_delete())
     }
 }
 
@@ -190,21 +185,16 @@ impl Cache {
 
     pub(crate) async fn contents(&self, table: &Table) -> Fallible<Contents> {
         let listed = stream::iter(manifests::current(table).await?);
-        let read = listed
-            .map(|file| self.entries(table, file))
-            .buffered(PARALLEL_CALLS);
-        let manifests: HashMap<_, _> = read.try_collect().await?;
+        let read = listed.map(|file| self.entries(table, file));
+        let manifests: HashMap<_, _> = read.buffered(PARALLEL_CALLS).try_collect().await?;
         let mut contents = Contents::default();
         for entry in manifests.values().flat_map(|entries| entries.iter()) {
             let copy = Arc::clone(entry);
             if let Some(url) = &entry.target {
                 contents.targeted.entry(url.clone()).or_default().push(copy);
             } else if entry.content != DataContentType::Data {
-                contents
-                    .by_scope
-                    .entry(entry.scope().cloned())
-                    .or_default()
-                    .push(copy);
+                let scope = entry.scope().cloned();
+                contents.by_scope.entry(scope).or_default().push(copy);
             } else if contents.data.insert(entry.url().clone(), copy).is_some() {
                 return refuse(format!(
                     "it lists the file {} twice; compact it with another engine",
@@ -227,8 +217,7 @@ impl Cache {
         if let Some(known) = self.manifests.lock().get(&listing) {
             return Ok((listing, Arc::clone(known)));
         }
-        let manifest = table.manifest_reader().read(&file).await?;
-        let shape = Shape::of_manifest(&manifest, table.metadata())?;
+        let (shape, manifest) = Shape::read_manifest(table, &file).await?;
         let url: Arc<str> = file.manifest_path.as_str().into();
         let alive = manifest.entries().iter().filter(|entry| entry.is_alive());
         let entries = alive.map(|entry| Entry {

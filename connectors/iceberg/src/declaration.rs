@@ -53,9 +53,7 @@ impl Declaration {
         }
         check_metadata(CONNECTOR, columns, &[])?;
         let fields = types::iceberg_fields(columns, options.format_version)?;
-        let keys = primary_key
-            .iter()
-            .filter_map(|index| fields.get(*index as usize));
+        let keys = primary_key.iter().filter_map(|at| fields.get(*at as usize));
         let schema = Schema::builder()
             .with_identifier_field_ids(keys.map(|field| field.id))
             .with_fields(fields)
@@ -100,17 +98,10 @@ impl Declaration {
         }
         let mode = self.options.properties.get("write.distribution-mode")?;
         let columns = self.schema.as_struct().fields();
-        let keys: Vec<usize> = self
-            .spec
-            .fields()
-            .iter()
-            .filter(|field| field.transform == Transform::Identity)
-            .filter_map(|field| {
-                columns
-                    .iter()
-                    .position(|column| column.id == field.source_id)
-            })
-            .collect();
+        let position = |id| columns.iter().position(|column| column.id == id);
+        let fields = self.spec.fields().iter();
+        let identities = fields.filter(|field| field.transform == Transform::Identity);
+        let keys = Vec::from_iter(identities.filter_map(|field| position(field.source_id)));
         (mode.eq_ignore_ascii_case("hash") && !keys.is_empty()).then_some(keys)
     }
 
@@ -128,29 +119,20 @@ impl Declaration {
     }
 }
 
-/// One partition field.
-#[derive(Debug, PartialEq)]
-struct Term<'a> {
-    column: &'a str,
-    transform: Transform,
-}
+/// The column and the transform of a partition field.
+type Term<'a> = (&'a str, Transform);
 
 fn terms<'a>(
     columns: &'a arrow::datatypes::Schema,
     partitioning: Option<&'a str>,
 ) -> Result<Vec<Term<'a>>> {
-    let mut keys: Vec<(usize, &str)> = columns
-        .fields()
-        .iter()
-        .filter_map(|field| Some((partition_place(field)?, field.name().as_str())))
-        .collect();
+    let fields = columns.fields().iter();
+    let placed = fields.filter_map(|field| Some((partition_place(field)?, field.name().as_str())));
+    let mut keys = Vec::from_iter(placed);
     keys.sort_unstable();
     let Some(text) = partitioning else {
-        let transform = Transform::Identity;
-        return Ok(keys
-            .into_iter()
-            .map(|(_, column)| Term { column, transform })
-            .collect());
+        let identity = |(_, column)| (column, Transform::Identity);
+        return Ok(keys.into_iter().map(identity).collect());
     };
     if !keys.is_empty() {
         return Err(Error::Config(
@@ -191,10 +173,9 @@ fn term(item: &str) -> Option<Term<'_>> {
     };
     let positive = |number: &str| {
         number
-            .parse::<i32>()
+            .parse()
             .ok()
-            .filter(|value| *value > 0)
-            .map(i32::unsigned_abs)
+            .filter(|value| (1..1_u32 << 31).contains(value))
     };
     let (function, arguments) = (function.trim().to_lowercase(), items(arguments));
     let (transform, column) = match (function.as_str(), arguments.as_slice()) {
@@ -208,12 +189,12 @@ fn term(item: &str) -> Option<Term<'_>> {
         _ => return None,
     };
     let column = column.trim_matches('`');
-    (!column.is_empty()).then_some(Term { column, transform })
+    (!column.is_empty()).then_some((column, transform))
 }
 
 fn partition_spec(schema: &Schema, terms: &[Term<'_>]) -> Result<PartitionSpec> {
     let mut spec = PartitionSpec::builder(schema.clone());
-    for &Term { column, transform } in terms {
+    for &(column, transform) in terms {
         let stem = column.replace(|character: char| !character.is_alphanumeric(), "_");
         let name = match transform {
             Transform::Identity => stem,
@@ -247,7 +228,7 @@ mod tests {
         ];
         assert_eq!(
             terms(&columns, Some("DAY(ts), bucket(16, `a,b`),shop")).unwrap(),
-            expected.map(|(column, transform)| Term { column, transform })
+            expected
         );
         for text in ["", "a,", "week(ts)", "bucket(0, a)", "bucket(a)", "day()"] {
             assert!(terms(&columns, Some(text)).is_err(), "{text}");

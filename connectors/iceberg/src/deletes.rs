@@ -35,10 +35,7 @@ const BATCH_ROWS: usize = 8192;
 
 fn fields() -> Fields {
     let fields = [delete_file_path_field(), delete_file_pos_field()];
-    fields
-        .into_iter()
-        .filter_map(|field| arrow_field(field))
-        .collect()
+    Fields::from_iter(fields.into_iter().filter_map(|field| arrow_field(field)))
 }
 
 pub(crate) async fn read_parquet(files: &Files, url: &str, bytes: u64) -> Fallible<Positions> {
@@ -102,10 +99,8 @@ pub(crate) async fn read_vector(
         let is_intact = crc32fast::hash(body) == u32::from_be_bytes(*checksum);
         is_intact.then(|| RoaringTreemap::deserialize_from(vector).ok())?
     };
-    decode().map_or_else(
-        || refuse(format!("the deletion vector in {url} is corrupt")),
-        Ok,
-    )
+    let corrupt = || refuse(format!("the deletion vector in {url} is corrupt"));
+    decode().map_or_else(corrupt, Ok)
 }
 
 /// As [`write_parquet`], with one description for each vector.

@@ -15,19 +15,13 @@ use crate::external;
 use crate::partition::Partition;
 use crate::settings::Settings;
 use crate::share::WrittenFile;
-use crate::statistics::{self, NanCounts};
-use crate::storage::Files;
+use crate::statistics;
+use crate::target::Target;
 
 /// The file has no name, so a killed process leaves nothing behind.
 pub(crate) struct Draft {
     file: File,
     encoder: ParquetWriter,
-    nans: NanCounts,
-}
-
-pub(crate) struct Finished {
-    file: File,
-    written: WrittenFile,
 }
 
 impl Draft {
@@ -41,15 +35,10 @@ impl Draft {
             ArrowWriterOptions::new().with_skip_arrow_metadata(true),
             settings.row_group_bytes,
         );
-        Ok(Self {
-            file,
-            encoder,
-            nans: NanCounts::default(),
-        })
+        Ok(Self { file, encoder })
     }
 
     pub(crate) fn write(&mut self, rows: &RecordBatch) -> Result<()> {
-        self.nans.add(rows);
         self.encoder.write(rows)
     }
 
@@ -57,41 +46,32 @@ impl Draft {
         self.encoder.bytes()
     }
 
+    /// Completes the file, and returns its upload. The statistics have the types of `schema`.
     pub(crate) fn finish(
         self,
         url: String,
         partition: Partition,
         schema: &Schema,
-        settings: &Settings,
-    ) -> Result<Finished> {
-        let footer = self.encoder.finish()?;
-        let groups = footer.row_groups().iter();
-        let first_chunks = groups.filter_map(|group| group.columns().first());
-        let written = WrittenFile {
-            url,
-            partition,
-            rows: footer.file_metadata().num_rows() as u64,
-            bytes: 0,
-            row_group_offsets: first_chunks
-                .map(|chunk| chunk.byte_range().0 as i64)
-                .collect(),
-            columns: statistics::of_file(&footer, &self.nans, schema, settings),
-        };
-        Ok(Finished {
-            file: self.file,
-            written,
-        })
-    }
-}
-
-impl Finished {
-    pub(crate) async fn upload(self, files: Files) -> Result<WrittenFile> {
-        let (store, name) = files.file(&self.written.url)?;
-        let stored = store.put_file(name, &path_of_open_file(&self.file)).await;
-        let stored = stored.map_err(|error| external(error.to_string()))?;
-        Ok(WrittenFile {
-            bytes: stored.size_bytes,
-            ..self.written
+        target: &Target,
+    ) -> Result<impl Future<Output = Result<WrittenFile>> + use<>> {
+        let (file, footer) = (self.file, self.encoder.finish()?);
+        let columns = statistics::of_file(&footer, schema, &target.layout.settings);
+        let files = target.files.clone();
+        Ok(async move {
+            let (store, name) = files.file(&url)?;
+            let stored = store.put_file(name, &path_of_open_file(&file)).await;
+            let stored = stored.map_err(|error| external(error.to_string()))?;
+            let groups = footer.row_groups().iter();
+            let offsets =
+                groups.filter_map(|group| Some(group.columns().first()?.byte_range().0 as i64));
+            Ok(WrittenFile {
+                url,
+                partition,
+                rows: footer.file_metadata().num_rows() as u64,
+                bytes: stored.size_bytes,
+                row_group_offsets: offsets.collect(),
+                columns,
+            })
         })
     }
 }

@@ -48,10 +48,9 @@ impl ConnectorFactory for Iceberg {
     }
 
     fn refuse_source(&self) -> Option<Error> {
-        Some(Error::Config(
+        Some(Error::config(
             "connector 'iceberg' does not support reading; query the table with another engine, \
-             such as Athena, Spark or PyIceberg"
-                .to_owned(),
+             such as Athena, Spark or PyIceberg",
         ))
     }
 
@@ -81,11 +80,7 @@ impl SinkFactory for Iceberg {
     ) -> Result<SinkDescription> {
         let declared = Declaration::read(reader, schema, primary_key)?;
         Ok(SinkDescription {
-            accepts: if declared.key.is_empty() {
-                Accepts::InsertOnly
-            } else {
-                Accepts::Upsert
-            },
+            accepts: Accepts::by_key(&declared.key),
             transactional: true,
             gathered_by: declared.gathered_by(),
         })

@@ -68,9 +68,7 @@ impl Index {
         let want = |_, hash, _| wanted.push((hash, 0), |_| true);
         read_keys(files, &self.key, &Vec::from_iter(changes), want).await?;
         let numbers = data.iter().map(|entry| self.numbers[entry.url()]);
-        let mut rows: FastMap<u32, RoaringTreemap> = numbers
-            .map(|number| (number, RoaringTreemap::new()))
-            .collect();
+        let mut rows = FastMap::from_iter(numbers.map(|number| (number, RoaringTreemap::new())));
         self.runs.find(wanted, |value| {
             if let Some(rows) = rows.get_mut(&((value >> 32) as u32)) {
                 rows.insert(value & u64::from(u32::MAX));
@@ -117,10 +115,8 @@ async fn read_keys(
         let (entry, ids) = (Arc::clone(entry), &ids);
         async move { Rows::open(files, (entry.url(), entry.bytes), key, ids).await }
     };
-    let mut opened = stream::iter(entries)
-        .map(open)
-        .buffered(OPEN_FILES)
-        .enumerate();
+    let opened = stream::iter(entries).map(open).buffered(OPEN_FILES);
+    let mut opened = opened.enumerate();
     while let Some((index, rows)) = opened.next().await {
         let (mut rows, mut position, entry) = (rows?, 0, entries[index]);
         while let Some(keys) = rows.next().await? {

@@ -64,10 +64,7 @@ impl Side {
         mut write: impl FnMut(RecordBatch) -> Result<()>,
     ) -> Result<()> {
         let (is_latest, mut start) = (BooleanArray::new(self.is_latest.finish(), None), 0);
-        self.backlog.write_to(|portion| {
-            let Portion::Rows(rows) = portion else {
-                return Err(Error::Internal("a data file cannot hold lines".to_owned()));
-            };
+        self.backlog.write_rows(|rows| {
             let latest = filter_record_batch(rows, &is_latest.slice(start, rows.num_rows()))?;
             start += rows.num_rows();
             if latest.num_rows() == 0 {
@@ -144,9 +141,8 @@ impl Latest {
             let mut picks = Vec::with_capacity(changes.len());
             for (hash, (_, batch, row)) in changes {
                 let value = first | (side.is_latest.len() + picks.len()) as u64;
-                self.settled
-                    .push((*hash, value), |_| true)
-                    .map_err(failed)?;
+                let pushed = self.settled.push((*hash, value), |_| true);
+                pushed.map_err(failed)?;
                 picks.push((*batch as usize, *row as usize));
             }
             let batches = Vec::from_iter(self.batches.iter().map(|sides| &sides[number]));

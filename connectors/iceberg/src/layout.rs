@@ -26,25 +26,19 @@ pub(crate) struct Layout {
 impl Layout {
     /// Also returns the columns that the table lacks. Rows may be written only if there are none.
     pub(crate) fn new(declared: &Declaration, table: &Table) -> Result<(Self, Vec<AddColumn>)> {
+        let name = table.identifier();
         let named = |error: Error| {
-            Error::Config(format!(
-                "cannot write to Iceberg table '{}': {error}",
-                table.identifier()
-            ))
+            Error::Config(format!("cannot write to Iceberg table '{name}': {error}"))
         };
         let metadata = table.metadata();
         let (schema, spec) = (metadata.current_schema(), metadata.default_partition_spec());
-        declared
-            .schema
-            .check_format_compatibility(metadata.format_version())
-            .map_err(|error| named(Error::Config(error.message().to_owned())))?;
+        let version = metadata.format_version();
+        let compatible = declared.schema.check_format_compatibility(version);
+        compatible.map_err(|error| named(Error::config(error.message())))?;
         let (columns, additions) = Columns::new(declared, metadata).map_err(named)?;
         let key = key(declared, &columns, table).map_err(named)?;
-        let properties = metadata
-            .properties()
-            .iter()
-            .chain(&declared.options.properties);
-        let settings = Settings::read(properties).map_err(named)?;
+        let stored = metadata.properties().iter();
+        let settings = Settings::read(stored.chain(&declared.options.properties)).map_err(named)?;
         let data_url = match &settings.data_path {
             Some(path) => path.trim_end_matches('/').to_owned(),
             None => format!("{}/data", metadata.location().trim_end_matches('/')),

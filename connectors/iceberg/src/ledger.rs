@@ -27,7 +27,7 @@ pub(crate) struct Ledger {
     writers: BTreeMap<String, Latest>,
 }
 
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 struct Latest {
     share: u64,
     commit: u64,
@@ -53,12 +53,8 @@ impl Ledger {
         }
         // Weir's snapshots show that the property was removed.
         let numbers = table.snapshots().filter_map(|snapshot| {
-            snapshot
-                .summary()
-                .additional_properties
-                .get(SUMMARY_KEY)?
-                .parse::<u64>()
-                .ok()
+            let summary = &snapshot.summary().additional_properties;
+            summary.get(SUMMARY_KEY)?.parse::<u64>().ok()
         });
         let commits = numbers.max().unwrap_or(0);
         Ok(Self {
@@ -85,15 +81,9 @@ impl Ledger {
         let commit = self.commits.saturating_add(1);
         self.commits = commit;
         for share in shares {
-            let before = self
-                .writers
-                .get(&share.writer)
-                .map_or(0, |latest| latest.share);
-            let latest = Latest {
-                share: share.number.max(before),
-                commit,
-            };
-            self.writers.insert(share.writer.clone(), latest);
+            let latest = self.writers.entry(share.writer.clone()).or_default();
+            latest.share = latest.share.max(share.number);
+            latest.commit = commit;
         }
         let mut commits = Vec::from_iter(self.writers.values().map(|latest| latest.commit));
         commits.sort_unstable();

@@ -43,7 +43,10 @@ mod uploads;
 mod upsert;
 mod version;
 
+use std::time::Duration;
+
 pub use factory::FACTORIES;
+use tokio::runtime::Handle;
 use weir_dataflow::Error;
 
 const CONNECTOR: &str = "iceberg";
@@ -51,10 +54,12 @@ const CONNECTOR: &str = "iceberg";
 const PARALLEL_CALLS: usize = 16;
 
 fn external(message: String) -> Error {
-    Error::External {
-        system: CONNECTOR,
-        message,
-    }
+    Error::external(CONNECTOR, message)
+}
+
+/// Blocks. False if the work has not ended in time.
+fn wait_at_most(runtime: &Handle, limit: Duration, work: impl Future) -> bool {
+    runtime.block_on(async { tokio::time::timeout(limit, work).await.is_ok() })
 }
 
 fn is_true(property: Option<&String>) -> bool {

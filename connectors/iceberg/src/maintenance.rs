@@ -19,9 +19,9 @@ use weir_dataflow::{Error, OperatorInfo, Result};
 use weir_proto::v1::ConnectorWarning;
 
 use self::rewrite::Unfit;
-use crate::is_true;
 use crate::target::{Target, failure};
 use crate::version::Version;
+use crate::{is_true, wait_at_most};
 
 /// Marks the tables that Weir has created.
 pub(crate) const PROPERTY: &str = "weir.maintenance";
@@ -40,7 +40,12 @@ pub(crate) fn left_to_aws() -> Error {
 }
 
 pub(crate) struct Maintainer {
-    shared: Arc<Shared>,
+    target: Arc<Target>,
+    info: OperatorInfo,
+    closed: CancellationToken,
+    unfit: tokio::sync::Mutex<Unfit>,
+    /// What the latest round could not do, if the next cannot either.
+    obstacle: Mutex<Option<String>>,
     /// 'sink.maintenance'
     option: Option<bool>,
     runtime: Handle,
@@ -56,37 +61,26 @@ struct Rounds {
     is_too_slow: bool,
 }
 
-struct Shared {
-    target: Arc<Target>,
-    info: OperatorInfo,
-    closed: CancellationToken,
-    unfit: tokio::sync::Mutex<Unfit>,
-    /// What the latest round could not do, if the next cannot either.
-    obstacle: Mutex<Option<String>>,
-}
-
 impl Maintainer {
     pub(crate) fn new(
         target: &Arc<Target>,
         option: Option<bool>,
         context: &SinkContext,
         closed: &CancellationToken,
-    ) -> Result<Self> {
+    ) -> Result<Arc<Self>> {
         if option == Some(true) && health::is_in_s3_tables(target.table.metadata()) {
             return Err(left_to_aws());
         }
-        Ok(Self {
-            shared: Arc::new(Shared {
-                target: Arc::clone(target),
-                info: context.info.clone(),
-                closed: closed.clone(),
-                unfit: tokio::sync::Mutex::default(),
-                obstacle: Mutex::default(),
-            }),
+        Ok(Arc::new(Self {
+            target: Arc::clone(target),
+            info: context.info.clone(),
+            closed: closed.clone(),
+            unfit: tokio::sync::Mutex::default(),
+            obstacle: Mutex::default(),
             option,
             runtime: context.runtime.clone(),
             rounds: Mutex::default(),
-        })
+        }))
     }
 
     fn is_enabled(&self, table: &TableMetadata) -> bool {
@@ -95,19 +89,16 @@ impl Maintainer {
     }
 
     /// `version` is that before the commit.
-    pub(crate) fn after_commit(&self, version: &Version, files: usize) {
-        let (shared, table) = (&self.shared, version.table.metadata());
+    pub(crate) fn after_commit(self: &Arc<Self>, version: &Version, files: usize) {
+        let (info, table) = (&self.info, version.table.metadata());
         let is_enabled = self.is_enabled(table);
-        let obstacle = shared.obstacle.lock().clone().filter(|_| is_enabled);
+        let obstacle = self.obstacle.lock().clone().filter(|_| is_enabled);
         let obstacle = obstacle.map(|cause| ConnectorWarning {
             cause,
             next_step: "correct that, or set `'sink.maintenance' = 'false'` and maintain the table with another engine".to_owned(),
         });
-        let warning = health::warning(&shared.target.name, table, version.metadata_bytes);
-        shared
-            .info
-            .row_problems
-            .warn(&shared.info.name, obstacle.or(warning));
+        let warning = health::warning(&self.target.name, table, version.metadata_bytes);
+        info.row_problems.warn(&info.name, obstacle.or(warning));
         if !is_enabled {
             return;
         }
@@ -121,7 +112,7 @@ impl Maintainer {
     }
 
     /// Waits for the maintenance of all that was committed, because the sink is about to close.
-    pub(crate) fn finish(&self) {
+    pub(crate) fn finish(self: &Arc<Self>) {
         let rounds = &mut *self.rounds.lock();
         let last = async {
             while let Some(latest) = rounds.latest.as_mut().filter(|_| !rounds.is_too_slow) {
@@ -129,34 +120,28 @@ impl Maintainer {
                 rounds.latest = (std::mem::take(&mut rounds.files) > 0).then(|| self.start());
             }
         };
-        let timed = async { tokio::time::timeout(LAST_ROUND, last).await };
-        if self.runtime.block_on(timed).is_err() {
-            rounds.is_too_slow = true;
-        }
+        let has_ended = wait_at_most(&self.runtime, LAST_ROUND, last);
+        rounds.is_too_slow |= !has_ended;
     }
 
     /// For after the sink has closed, because its process may end next.
     pub(crate) fn join(&self) {
         if let Some(latest) = self.rounds.lock().latest.take() {
-            let _ = self
-                .runtime
-                .block_on(async { tokio::time::timeout(GRACE, latest).await });
+            wait_at_most(&self.runtime, GRACE, latest);
         }
     }
 
-    fn start(&self) -> JoinHandle<()> {
-        let (shared, runtime) = (Arc::clone(&self.shared), self.runtime.clone());
+    fn start(self: &Arc<Self>) -> JoinHandle<()> {
+        let this = Arc::clone(self);
         self.runtime.spawn_blocking(move || {
             let cut_off = async {
-                shared.closed.cancelled().await;
+                this.closed.cancelled().await;
                 tokio::time::sleep(GRACE).await;
             };
-            runtime.block_on(select(Box::pin(shared.round()), Box::pin(cut_off)));
+            let round = select(Box::pin(this.round()), Box::pin(cut_off));
+            this.runtime.block_on(round);
         })
     }
-}
-
-impl Shared {
     async fn round(&self) {
         let target = &self.target;
         let version = match target.load().await {

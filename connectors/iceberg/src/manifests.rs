@@ -26,23 +26,16 @@ pub(crate) async fn current(table: &Table) -> Result<Vec<ManifestFile>> {
     let Some(snapshot) = table.metadata().current_snapshot() else {
         return Ok(Vec::new());
     };
-    let all = table
-        .manifest_list_reader(snapshot)
-        .load()
-        .await?
-        .consume_entries();
-    let live = all
-        .into_iter()
-        .filter(|file| file.has_added_files() || file.has_existing_files());
+    let list = table.manifest_list_reader(snapshot).load().await?;
+    let all = list.consume_entries().into_iter();
+    let live = all.filter(|file| file.has_added_files() || file.has_existing_files());
     Ok(live.collect())
 }
 
 pub(crate) fn new_url(table: &Table, suffix: &str) -> Result<String> {
     let directory = table.metadata().metadata_location()?;
-    Ok(format!(
-        "{directory}/{:032x}-{suffix}.avro",
-        rand::random::<u128>()
-    ))
+    let name = rand::random::<u128>();
+    Ok(format!("{directory}/{name:032x}-{suffix}.avro"))
 }
 
 fn setting(table: &Table, (key, default): (&str, i64)) -> i64 {
@@ -65,10 +58,8 @@ impl Merger {
         content: ManifestContentType,
     ) -> Vec<&'a str> {
         let metadata = table.metadata();
-        let is_off = metadata
-            .properties()
-            .get(ENABLED)
-            .is_some_and(|value| value.eq_ignore_ascii_case("false"));
+        let enabled = metadata.properties().get(ENABLED);
+        let is_off = enabled.is_some_and(|value| value.eq_ignore_ascii_case("false"));
         let mut room = setting(table, TARGET_BYTES);
         let mut small = Vec::from_iter(all.iter().filter(|file| {
             file.content == content
@@ -128,14 +119,12 @@ impl<'a> Manifests<'a> {
         if let Some(index) = self.open.iter().position(fits) {
             return Ok(index);
         }
-        let builder = ManifestWriterBuilder::new(
-            self.table
-                .file_io()
-                .new_output(new_url(self.table, "m0")?)?,
-            Some(self.snapshot_id),
-            Arc::clone(&shape.schema),
-            shape.spec.as_ref().clone(),
-        );
+        let output = self
+            .table
+            .file_io()
+            .new_output(new_url(self.table, "m0")?)?;
+        let (schema, spec) = (Arc::clone(&shape.schema), shape.spec.as_ref().clone());
+        let builder = ManifestWriterBuilder::new(output, Some(self.snapshot_id), schema, spec);
         let writer = match (self.table.metadata().format_version(), kind.0) {
             (FormatVersion::V3, ManifestContentType::Data) => builder.build_v3_data(),
             (FormatVersion::V3, ManifestContentType::Deletes) => builder.build_v3_deletes(),
@@ -156,11 +145,8 @@ impl<'a> Manifests<'a> {
             DataContentType::Data => (ManifestContentType::Data, true),
             _ => (ManifestContentType::Deletes, false),
         };
-        self.summary.add_file(
-            &counted(&file)?,
-            Arc::clone(&shape.schema),
-            Arc::clone(&shape.spec),
-        );
+        let (schema, spec) = (Arc::clone(&shape.schema), Arc::clone(&shape.spec));
+        self.summary.add_file(&counted(&file)?, schema, spec);
         let index = self.open(kind, shape)?;
         // The file inherits the snapshot's sequence number.
         self.open[index].writer.add_file(file, -1)
@@ -173,37 +159,23 @@ impl<'a> Manifests<'a> {
         merger: &mut Merger,
     ) -> Result<()> {
         let (table, all) = (self.table, current(self.table).await?);
-        merger
-            .unfit
-            .retain(|url| all.iter().any(|file| file.manifest_path == *url));
+        let is_listed = |url: &String| all.iter().any(|file| file.manifest_path == *url);
+        merger.unfit.retain(is_listed);
         let affected: HashSet<&str> = removed.values().map(|entry| &*entry.manifest).collect();
-        let contents = [ManifestContentType::Data, ManifestContentType::Deletes];
         let mut due = affected.clone();
-        due.extend(
-            contents
-                .into_iter()
-                .flat_map(|content| merger.due(table, &all, content)),
-        );
-        let (due, kept): (Vec<_>, Vec<_>) = all
-            .iter()
-            .partition(|file| due.contains(&*file.manifest_path));
+        for content in [ManifestContentType::Data, ManifestContentType::Deletes] {
+            due.extend(merger.due(table, &all, content));
+        }
+        let is_due = |file: &&ManifestFile| due.contains(&*file.manifest_path);
+        let (due, kept): (Vec<_>, Vec<_>) = all.iter().partition(is_due);
         self.done.extend(kept.into_iter().cloned());
-        let read = |file| async move {
-            let manifest = table.manifest_reader().read(file).await;
-            (
-                file,
-                manifest.and_then(|manifest| {
-                    Ok((Shape::of_manifest(&manifest, table.metadata())?, manifest))
-                }),
-            )
-        };
+        let read = |file| async move { (file, Shape::read_manifest(table, file).await) };
         // A decoded manifest takes much more memory than its file.
         let longest = due
             .iter()
             .map(|file| file.manifest_length)
-            .max()
-            .unwrap_or(0);
-        let parallel = (TARGET_BYTES.1 / longest.max(1)).clamp(1, PARALLEL_CALLS as i64);
+            .fold(1, i64::max);
+        let parallel = (TARGET_BYTES.1 / longest).clamp(1, PARALLEL_CALLS as i64);
         let mut manifests = stream::iter(due).map(read).buffered(parallel as usize);
         while let Some((file, outcome)) = manifests.next().await {
             let (shape, manifest) = match outcome {
@@ -220,17 +192,12 @@ impl<'a> Manifests<'a> {
             let index = self.open((file.content, false), &shape)?;
             let open = &mut self.open[index];
             for entry in manifest.entries().iter().filter(|entry| entry.is_alive()) {
-                let (listed, sequence) = (
-                    entry.data_file().clone(),
-                    entry.sequence_number().unwrap_or_default(),
-                );
+                let listed = entry.data_file().clone();
+                let sequence = entry.sequence_number().unwrap_or_default();
                 let file_sequence = entry.file_sequence_number.or(Some(sequence));
                 if removed.contains_key(&id_of(&listed)) {
-                    self.summary.remove_file(
-                        &counted(&listed)?,
-                        Arc::clone(&shape.schema),
-                        Arc::clone(&shape.spec),
-                    );
+                    let (schema, spec) = (Arc::clone(&shape.schema), Arc::clone(&shape.spec));
+                    self.summary.remove_file(&counted(&listed)?, schema, spec);
                     open.writer
                         .add_delete_file(listed, sequence, file_sequence)?;
                 } else {
@@ -240,9 +207,8 @@ impl<'a> Manifests<'a> {
                 }
             }
             open.sources.push((file.manifest_length, file.first_row_id));
-            if open.sources.iter().map(|source| source.0).sum::<i64>()
-                >= setting(table, TARGET_BYTES)
-            {
+            let bytes: i64 = open.sources.iter().map(|source| source.0).sum();
+            if bytes >= setting(table, TARGET_BYTES) {
                 self.close(index).await?;
             }
         }
@@ -276,7 +242,6 @@ fn counted(file: &DataFile) -> Result<DataFile> {
             .file_path(String::new())
             .partition(file.partition().clone())
             .record_count(file.record_count())
-            .file_size_in_bytes(own_bytes.unwrap_or(file.file_size_in_bytes()))
-            .build(),
+            .file_size_in_bytes(own_bytes.unwrap_or(file.file_size_in_bytes())),
     )
 }

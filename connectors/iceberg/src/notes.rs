@@ -74,10 +74,8 @@ impl Notes<'_> {
     }
 
     async fn write(&self, note: &Note) -> iceberg::Result<()> {
-        let file = self
-            .table
-            .file_io()
-            .new_output(self.url(self.info.subtask)?)?;
+        let url = self.url(self.info.subtask)?;
+        let file = self.table.file_io().new_output(url)?;
         file.write(serde_json::to_vec(note)?.into()).await
     }
 
@@ -101,21 +99,20 @@ impl Notes<'_> {
                     && note.checkpoint >= checkpoint
                     && (note.checkpoint < u64::MAX || note.attempt == self.info.attempt.0)
                 {
-                    return Some(note);
+                    return note;
                 }
                 tokio::time::sleep(delays.next_delay()).await;
             }
         };
-        tokio::time::timeout(patience, posted)
-            .await
-            .unwrap_or_else(|_| {
-                tracing::warn!(
-                    subtask,
-                    checkpoint,
-                    "committing to Iceberg without a late subtask"
-                );
-                None
-            })
+        let note = tokio::time::timeout(patience, posted).await.ok();
+        if note.is_none() {
+            tracing::warn!(
+                subtask,
+                checkpoint,
+                "committing to Iceberg without a late subtask"
+            );
+        }
+        note
     }
 
     pub(crate) async fn remove(&self, subtask: u32) -> iceberg::Result<()> {

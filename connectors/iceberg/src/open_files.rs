@@ -8,7 +8,7 @@ use crossbeam_channel::Sender;
 use weir_connectors_formats::backlog::{Backlog, Portion};
 use weir_connectors_formats::spill_directory::SpillFiles;
 use weir_connectors_support::io_thread::Work;
-use weir_dataflow::{Error, Result};
+use weir_dataflow::Result;
 
 use crate::draft::Draft;
 use crate::latest::{Changes, Latest};
@@ -116,10 +116,7 @@ impl OpenFiles {
     fn close_backlog(&mut self, partition: Partition, backlog: Backlog) -> Result<()> {
         self.backlog_bytes -= backlog.memory_bytes();
         let mut draft = self.begin()?;
-        backlog.write_to(|portion| match portion {
-            Portion::Rows(rows) => draft.write(rows),
-            Portion::Lines(_) => Err(Error::Internal("a data file cannot hold lines".to_owned())),
-        })?;
+        backlog.write_rows(|rows| draft.write(rows))?;
         self.uploads.start(partition, draft)
     }
 

@@ -8,8 +8,8 @@ pub(crate) mod tests;
 
 use std::collections::HashMap;
 
+use iceberg::TableIdent;
 use iceberg::spec::FormatVersion;
-use iceberg::{NamespaceIdent, TableIdent};
 use reqwest::Url;
 use weir_connectors_api::secrets::is_sensitive;
 use weir_connectors_api::{LocalPath, OptionReader, Options, SecretOption};
@@ -130,7 +130,7 @@ impl IcebergOptions {
             catalog,
             s3: aws::of_service(reader, "s3", &aws)?,
             encryption: aws::encryption(reader)?,
-            partitioning: reader.text("partitioning").map(str::to_owned),
+            partitioning: reader.owned("partitioning"),
             location: location(reader, "location")?,
             format_version: match properties.get("format-version").map(String::as_str) {
                 None | Some("2") => FormatVersion::V2,
@@ -143,27 +143,23 @@ impl IcebergOptions {
 }
 
 fn table(reader: &OptionReader<'_>, catalog: &CatalogOptions) -> Result<TableIdent> {
-    let checked = |key: &str, name: &str| {
-        catalog
-            .check_name(reader, key, name)
-            .map(|()| name.to_owned())
-    };
-    let mut levels = Vec::new();
+    let mut names = Vec::new();
     if matches!(catalog, CatalogOptions::Rest(_))
         && let Some(base) = reader.text("base-namespace")
     {
-        for level in base.split('.') {
-            levels.push(checked("base-namespace", level)?);
-        }
+        names.extend(base.split('.').map(|level| ("base-namespace", level)));
     }
-    levels.push(checked(
-        "catalog-database",
-        reader.required("catalog-database")?,
-    )?);
-    let namespace =
-        NamespaceIdent::from_vec(levels).map_err(|error| Error::Internal(error.to_string()))?;
-    let name = checked("catalog-table", reader.required("catalog-table")?)?;
-    Ok(TableIdent::new(namespace, name))
+    for key in ["catalog-database", "catalog-table"] {
+        names.push((key, reader.required(key)?));
+    }
+    for (key, name) in &names {
+        catalog.check_name(reader, key, name)?;
+    }
+    TableIdent::from_strs(names.iter().map(|(_, name)| name)).map_err(Error::internal)
+}
+
+fn has_prefix(key: &str, prefixes: &[&str]) -> bool {
+    prefixes.iter().any(|prefix| key.starts_with(prefix))
 }
 
 /// Later entries take precedence.
@@ -173,10 +169,7 @@ fn properties(reader: &OptionReader<'_>) -> Result<HashMap<String, String>> {
         if key.starts_with("commit.retry.") {
             reader.integer(key, 0..=i64::from(i32::MAX))?;
         }
-        if PROPERTY_PREFIXES
-            .iter()
-            .any(|prefix| key.starts_with(prefix))
-        {
+        if has_prefix(key, &PROPERTY_PREFIXES) {
             entries.extend(reader.text(key).map(|value| (key, value)));
         }
     }
@@ -187,10 +180,8 @@ fn properties(reader: &OptionReader<'_>) -> Result<HashMap<String, String>> {
         entries.extend(reader.text(alias).map(|value| (key, value)));
     }
     entries.extend(reader.with_prefix("table-override."));
-    Ok(entries
-        .into_iter()
-        .map(|(key, value)| (key.to_owned(), value.trim().to_owned()))
-        .collect())
+    let owned = |(key, value): (&str, &str)| (key.to_owned(), value.trim().to_owned());
+    Ok(entries.into_iter().map(owned).collect())
 }
 
 fn check_supported(reader: &OptionReader<'_>, properties: &HashMap<String, String>) -> Result<()> {
@@ -204,9 +195,8 @@ fn check_supported(reader: &OptionReader<'_>, properties: &HashMap<String, Strin
             return Err(not_supported(key, value, &format!("use '{supported}'")));
         }
     }
-    if let Some(class) = reader
-        .text("io-impl")
-        .filter(|class| !FILE_IO.contains(class))
+    if let Some(class) = reader.text("io-impl")
+        && !FILE_IO.contains(&class)
     {
         return Err(not_supported("io-impl", class, "use S3 or local files"));
     }
@@ -258,10 +248,8 @@ pub(crate) fn http_url(reader: &OptionReader<'_>, key: &str) -> Result<Option<St
 
 /// 'warehouse' is left out, because a job may be limited to its own tables in it. Files are checked when they are used.
 pub(crate) fn local_paths(key: &str, value: &str) -> Vec<LocalPath> {
-    let path = LOCATION_KEYS
-        .contains(&key)
-        .then(|| LocalPath::Data(value.to_owned()));
-    path.into_iter().collect()
+    let is_path = LOCATION_KEYS.contains(&key);
+    Vec::from_iter(is_path.then(|| LocalPath::Data(value.to_owned())))
 }
 
 pub(crate) fn warnings(options: &Options) -> Vec<String> {
@@ -270,12 +258,9 @@ pub(crate) fn warnings(options: &Options) -> Vec<String> {
             .trim_start_matches("table-default.")
             .trim_start_matches("table-override.");
         let is_distribution = matches!(property, "distribution-mode" | "write.distribution-mode");
-        let reason = if IGNORED.iter().any(|prefix| key.starts_with(prefix)) {
+        let reason = if has_prefix(key, &IGNORED) {
             "it configures a Java client"
-        } else if ONLY_STORED
-            .iter()
-            .any(|prefix| property.starts_with(prefix))
-        {
+        } else if has_prefix(property, &ONLY_STORED) {
             "only other engines apply this table property"
         } else if is_distribution && !matches!(&*value.trim().to_lowercase(), "none" | "hash") {
             "only 'none' and 'hash' are implemented"

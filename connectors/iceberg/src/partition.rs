@@ -46,60 +46,49 @@ impl Partitioner {
 
     /// Fails if [`Self::split`] would.
     pub(crate) fn check(&self, rows: &RecordBatch) -> Result<()> {
-        self.keys
-            .iter()
-            .try_for_each(|key| key.values(rows).map(drop))
+        let mut keys = self.keys.iter();
+        keys.try_for_each(|key| key.values(rows).map(drop))
     }
 
     /// `rows` have the table's schema, and keep their order.
     pub(crate) fn split(&self, rows: RecordBatch) -> Result<Vec<(Partition, RecordBatch)>> {
         let columns = self.keys.iter().map(|key| key.values(&rows));
         let columns: Vec<BinaryArray> = columns.collect::<Result<_>>()?;
-        let partition = |row: usize| -> Partition {
-            let values = columns.iter().map(|column| value_at(column, row));
-            values
-                .map(|value| value.map(|bytes| Value(bytes.to_vec())))
-                .collect()
-        };
-        let is_like_first = |row: usize| {
-            columns
-                .iter()
-                .all(|column| value_at(column, row) == value_at(column, 0))
-        };
-        if rows.num_rows() > 0 && (1..rows.num_rows()).all(is_like_first) {
+        let values = |row: usize| columns.iter().map(move |column| value_at(column, row));
+        let partition = |row| Vec::from_iter(values(row).map(|value| Some(Value(value?.to_vec()))));
+        if rows.num_rows() > 0 && (1..rows.num_rows()).all(|row| values(row).eq(values(0))) {
             return Ok(vec![(partition(0), rows)]);
         }
         let mut groups: HashMap<Vec<Option<&[u8]>>, Vec<u32>> = HashMap::new();
         let mut key = Vec::new();
         for row in 0..rows.num_rows() {
             key.clear();
-            key.extend(columns.iter().map(|column| value_at(column, row)));
+            key.extend(values(row));
             match groups.get_mut(&key) {
                 Some(group) => group.push(row as u32),
                 None => drop(groups.insert(key.clone(), vec![row as u32])),
             }
         }
-        groups
-            .into_values()
-            .map(|group| {
-                Ok((
-                    partition(group[0] as usize),
-                    take_record_batch(&rows, &UInt32Array::from(group))?,
-                ))
-            })
-            .collect()
+        let part = |group: Vec<u32>| {
+            let partition = partition(group[0] as usize);
+            Ok((
+                partition,
+                take_record_batch(&rows, &UInt32Array::from(group))?,
+            ))
+        };
+        groups.into_values().map(part).collect()
     }
 
     /// Empty, or ends with a slash. Readers take partition values from manifests, so the name need not preserve them.
     pub(crate) fn directory(&self, partition: &Partition) -> Result<String> {
         let levels = self.keys.iter().zip(partition).map(|(key, value)| {
-            let datum = value
-                .as_ref()
-                .map(|value| Datum::try_from_bytes(&value.0, key.result.clone()));
-            let literal = datum.transpose().map_err(invalid)?.map(Literal::from);
-            let text = key
-                .transform
-                .to_human_string(&Type::Primitive(key.result.clone()), literal.as_ref());
+            let datum = |value: &Value| Datum::try_from_bytes(&value.0, key.result.clone());
+            let datum = value.as_ref().map(datum).transpose().map_err(invalid)?;
+            let (result, literal) = (
+                Type::Primitive(key.result.clone()),
+                datum.map(Literal::from),
+            );
+            let text = key.transform.to_human_string(&result, literal.as_ref());
             Ok(format!("{}={}/", path_safe(&key.name), path_safe(&text)))
         });
         levels.collect()
@@ -146,11 +135,10 @@ impl Key {
 
     fn values(&self, rows: &RecordBatch) -> Result<BinaryArray> {
         let source = self.path.split_first().and_then(|(column, fields)| {
-            fields
-                .iter()
-                .try_fold(rows.column_by_name(column)?, |parent, name| {
-                    parent.as_struct_opt()?.column_by_name(name)
-                })
+            let root = rows.column_by_name(column)?;
+            fields.iter().try_fold(root, |parent, name| {
+                parent.as_struct_opt()?.column_by_name(name)
+            })
         });
         let source = source.ok_or_else(|| {
             Error::Internal(format!("partition field '{}' has no column", self.name))

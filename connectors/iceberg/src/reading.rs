@@ -1,6 +1,5 @@
 //! Reads columns of a table's Parquet files by their field IDs.
 
-use std::fs::File;
 use std::io::{Seek as _, SeekFrom};
 use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
@@ -30,26 +29,6 @@ pub(crate) struct Rows {
     columns: Columns,
 }
 
-/// A temporary file of the same length that has only the parts which are needed. Row groups can be too large for memory.
-struct Sparse<'a> {
-    files: &'a Files,
-    url: &'a str,
-    file: File,
-    /// All from here on is present.
-    tail: u64,
-}
-
-impl Sparse<'_> {
-    async fn fetch(&self, range: Range<u64>) -> Fallible<()> {
-        let range = range.start..range.end.min(self.tail);
-        if !range.is_empty() {
-            (&self.file).seek(SeekFrom::Start(range.start))?;
-            self.files.copy(self.url, range, &self.file).await?;
-        }
-        Ok(())
-    }
-}
-
 fn id(column: &Type) -> Option<i32> {
     let info = column.get_basic_info();
     info.has_id().then(|| info.id())
@@ -68,43 +47,36 @@ impl Rows {
                 "file {url} {reason}; rewrite it, for example by a compaction with another engine"
             ))
         };
-        let mut copy = Sparse {
-            files,
-            url,
-            file: tempfile::tempfile()?,
-            tail: bytes,
+        // A copy of the same length that has only the parts which are needed. Row groups can be too large for memory.
+        let copy = &tempfile::tempfile()?;
+        let fetch = |range: Range<u64>| async move {
+            if !range.is_empty() {
+                let mut copy = copy;
+                copy.seek(SeekFrom::Start(range.start))?;
+                files.copy(url, range, copy).await?;
+            }
+            Fallible::Ok(())
         };
-        copy.fetch(bytes.saturating_sub(SLACK_BYTES)..bytes).await?;
-        copy.tail = bytes.saturating_sub(SLACK_BYTES);
+        let tail = bytes.saturating_sub(SLACK_BYTES);
+        fetch(tail..bytes).await?;
         let (mut end, footer_end) = ([0; 8], bytes.saturating_sub(8));
-        copy.file.read_exact_at(&mut end, footer_end)?;
+        copy.read_exact_at(&mut end, footer_end)?;
         let Ok(end) = FooterTail::try_new(&end) else {
             return unfit("is not in Parquet format");
         };
-        copy.fetch(footer_end.saturating_sub(end.metadata_length() as u64)..bytes)
-            .await?;
+        fetch(footer_end.saturating_sub(end.metadata_length() as u64)..tail).await?;
 
         let options = ArrowReaderOptions::new().with_skip_arrow_metadata(true);
         let builder =
-            ParquetRecordBatchReaderBuilder::try_new_with_options(copy.file.try_clone()?, options)?;
+            ParquetRecordBatchReaderBuilder::try_new_with_options(copy.try_clone()?, options)?;
         let schema = builder.parquet_schema();
-        let roots = Vec::from_iter(
-            schema
-                .root_schema()
-                .get_fields()
-                .iter()
-                .map(|root| id(root)),
-        );
-        let has = |wanted: i32| {
-            schema
-                .columns()
-                .iter()
-                .any(|leaf| id(leaf.self_type()) == Some(wanted))
-        };
+        let roots = schema.root_schema().get_fields().iter();
+        let roots = Vec::from_iter(roots.map(|root| id(root)));
+        let leaves = Vec::from_iter(schema.columns().iter().map(|leaf| id(leaf.self_type())));
         if roots.contains(&None) {
             return unfit("has no field IDs");
         }
-        if let Some(id) = needed.iter().find(|id| !has(**id)) {
+        if let Some(id) = needed.iter().find(|id| !leaves.contains(&Some(**id))) {
             return unfit(&format!("lacks the field with ID {id}"));
         }
         let is_wanted = |root: &usize| wanted.iter().any(|field| id_of(field) == roots[*root]);
@@ -114,9 +86,8 @@ impl Rows {
             let chunks = group.columns().iter().enumerate();
             for (_, chunk) in chunks.filter(|(leaf, _)| mask.leaf_included(*leaf)) {
                 let (start, length) = chunk.byte_range();
-                plain_bytes += chunk
-                    .uncompressed_size()
-                    .max(chunk.unencoded_byte_array_data_bytes().unwrap_or(0));
+                let unencoded = chunk.unencoded_byte_array_data_bytes().unwrap_or(0);
+                plain_bytes += chunk.uncompressed_size().max(unencoded);
                 match ranges.last_mut() {
                     Some(last) if (last.end..last.end + SLACK_BYTES).contains(&start) => {
                         last.end = start + length
@@ -126,7 +97,7 @@ impl Rows {
             }
         }
         for range in ranges {
-            copy.fetch(range).await?;
+            fetch(range.start..range.end.min(tail)).await?;
         }
         let rows = builder.metadata().file_metadata().num_rows();
         let batch_rows =

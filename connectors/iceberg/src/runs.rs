@@ -101,10 +101,7 @@ impl Runs {
     ) -> Result<()> {
         self.unsorted.sort_unstable();
         let mut in_memory = self.unsorted.iter().copied().peekable();
-        let mut cursors = self.runs[first_run..]
-            .iter()
-            .map(Cursor::new)
-            .collect::<Result<Vec<_>>>()?;
+        let mut cursors = cursors(&self.runs[first_run..])?;
         loop {
             let unfinished = cursors
                 .iter_mut()
@@ -122,11 +119,7 @@ impl Runs {
 
     /// Visits the values of the flushed records whose hashes are in `wanted`.
     pub(crate) fn find(&self, wanted: Self, mut visit: impl FnMut(u64)) -> Result<()> {
-        let mut cursors = self
-            .runs
-            .iter()
-            .map(Cursor::new)
-            .collect::<Result<Vec<_>>>()?;
+        let mut cursors = cursors(&self.runs)?;
         wanted.in_order(|(hash, _)| {
             for cursor in &mut cursors {
                 cursor.skip_blocks_before(hash)?;
@@ -150,18 +143,20 @@ struct Cursor<'a> {
     block: Vec<u8>,
 }
 
-impl<'a> Cursor<'a> {
-    fn new(run: &'a Run) -> Result<Self> {
-        let mut cursor = Self {
+fn cursors(runs: &[Run]) -> Result<Vec<Cursor<'_>>> {
+    let start = |run| {
+        let mut cursor = Cursor {
             run,
             position: 0,
             head: None,
             block: Vec::new(),
         };
-        cursor.go_to(0)?;
-        Ok(cursor)
-    }
+        cursor.go_to(0).map(|()| cursor)
+    };
+    runs.iter().map(start).collect()
+}
 
+impl Cursor<'_> {
     /// To the next record, or to the start of a block.
     fn go_to(&mut self, position: usize) -> Result<()> {
         (self.position, self.head) = (position, None);
@@ -176,20 +171,16 @@ impl<'a> Cursor<'a> {
         }
         let record = self.block[position % BLOCK * RECORD_BYTES..].split_first_chunk();
         self.head = record.and_then(|(hash, rest)| {
-            Some((
-                u128::from_le_bytes(*hash),
-                u64::from_le_bytes(*rest.first_chunk()?),
-            ))
+            let value = u64::from_le_bytes(*rest.first_chunk()?);
+            Some((u128::from_le_bytes(*hash), value))
         });
         Ok(())
     }
 
     fn skip_blocks_before(&mut self, hash: u128) -> Result<()> {
         let fences = &self.run.fences;
-        if fences
-            .get(self.position / BLOCK + 1)
-            .is_some_and(|next| *next < hash)
-        {
+        let next = fences.get(self.position / BLOCK + 1);
+        if next.is_some_and(|next| *next < hash) {
             self.go_to((fences.partition_point(|first| *first < hash) - 1) * BLOCK)?;
         }
         Ok(())

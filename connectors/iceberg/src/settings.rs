@@ -39,9 +39,8 @@ impl Settings {
         let reader = OptionReader::new(CONNECTOR, &merged);
         reader.boolean(UPSERT)?;
         let size = |key: &str, default: usize| -> Result<usize> {
-            Ok(reader
-                .integer(key, 1..=i64::MAX)?
-                .map_or(default, |value| value as usize))
+            let size = reader.integer(key, 1..=i64::MAX)?;
+            Ok(size.map_or(default, |size| size as usize))
         };
         let parquet = WriterProperties::builder()
             .set_compression(compression(&reader)?)
@@ -58,17 +57,14 @@ impl Settings {
             file_bytes: size("write.target-file-size-bytes", 512 << 20)? as u64,
             row_group_bytes: size("write.parquet.row-group-size-bytes", 128 << 20)?,
             parquet: parquet.build(),
-            data_path: reader.text("write.data.path").map(str::to_owned),
+            data_path: reader.owned("write.data.path"),
             default_detail: detail(&reader, "write.metadata.metrics.default")?,
             details,
         })
     }
 
     pub(crate) fn detail(&self, column: &str) -> Detail {
-        self.details
-            .get(column)
-            .copied()
-            .unwrap_or(self.default_detail)
+        *self.details.get(column).unwrap_or(&self.default_detail)
     }
 }
 

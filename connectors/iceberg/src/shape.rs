@@ -4,9 +4,10 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use iceberg::spec::{
-    DataContentType, DataFile, DataFileBuilder, DataFileBuilderError, DataFileFormat, Datum,
-    Literal, Manifest, NestedField, PartitionSpec, SchemaRef, Struct, StructType, TableMetadata,
+    DataContentType, DataFile, DataFileBuilder, DataFileFormat, Datum, Literal, Manifest,
+    ManifestFile, NestedField, PartitionSpec, SchemaRef, Struct, StructType, TableMetadata,
 };
+use iceberg::table::Table;
 use iceberg::{Error, ErrorKind, Result};
 use serde_json::json;
 
@@ -25,8 +26,8 @@ fn invalid(message: String) -> Error {
     Error::new(ErrorKind::DataInvalid, message)
 }
 
-pub(crate) fn build(file: std::result::Result<DataFile, DataFileBuilderError>) -> Result<DataFile> {
-    file.map_err(|error| invalid(error.to_string()))
+pub(crate) fn build(file: &DataFileBuilder) -> Result<DataFile> {
+    file.build().map_err(|error| invalid(error.to_string()))
 }
 
 impl Shape {
@@ -54,25 +55,26 @@ impl Shape {
     }
 
     /// Fails if the `iceberg` crate has not read the partition values: it finds them by name, and takes those of an escaped name for NULL.
-    pub(crate) fn of_manifest(manifest: &Manifest, table: &TableMetadata) -> Result<Arc<Self>> {
+    pub(crate) async fn read_manifest(
+        table: &Table,
+        file: &ManifestFile,
+    ) -> Result<(Arc<Self>, Manifest)> {
+        let manifest = table.manifest_reader().read(file).await?;
         let (spec, schema) = (
             &manifest.metadata().partition_spec,
             &manifest.metadata().schema,
         );
-        if let Some(field) = spec
-            .fields()
-            .iter()
-            .find(|field| avro_name(&field.name) != field.name)
-        {
+        let mut fields = spec.fields().iter();
+        if let Some(field) = fields.find(|field| avro_name(&field.name) != field.name) {
             return Err(invalid(format!(
                 "the name of partition field '{}' may have only letters, digits and underscores; rename the field and rewrite the manifests, or name Iceberg's runtime jar in ADD JAR",
                 field.name
             )));
         }
         let written = Self::new(spec, schema)?;
-        let current = Self::new(spec, table.current_schema()).ok();
+        let current = Self::new(spec, table.metadata().current_schema()).ok();
         let current = current.filter(|current| current.partition_type == written.partition_type);
-        Ok(current.unwrap_or(written))
+        Ok((current.unwrap_or(written), manifest))
     }
 
     pub(crate) fn partition(&self, values: &Partition) -> Result<Struct> {
@@ -107,8 +109,7 @@ impl Shape {
                 .null_value_counts(by_id(file, |column| column.nulls))
                 .nan_value_counts(by_id(file, |column| column.nans))
                 .lower_bounds(by_id(file, |column| bound(column, column.lower.as_ref())))
-                .upper_bounds(by_id(file, |column| bound(column, column.upper.as_ref())))
-                .build(),
+                .upper_bounds(by_id(file, |column| bound(column, column.upper.as_ref()))),
         )
     }
 }
@@ -124,10 +125,8 @@ fn by_id<T>(
     file: &WrittenFile,
     statistic: impl Fn(&ColumnStatistics) -> Option<T>,
 ) -> HashMap<i32, T> {
-    file.columns
-        .iter()
-        .filter_map(|column| Some((column.id, statistic(column)?)))
-        .collect()
+    let pair = |column: &ColumnStatistics| Some((column.id, statistic(column)?));
+    file.columns.iter().filter_map(pair).collect()
 }
 
 /// Escapes as Iceberg's Java library does. Readers find partition fields by their IDs.

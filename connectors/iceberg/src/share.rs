@@ -95,10 +95,8 @@ impl TryFrom<String> for Value {
 }
 
 pub(crate) fn decode(committables: &[Bytes]) -> Result<Vec<Share>> {
-    committables
-        .iter()
-        .map(|bytes| split_state::decode(crate::CONNECTOR, bytes))
-        .collect()
+    let decode = |bytes: &Bytes| split_state::decode(crate::CONNECTOR, bytes);
+    committables.iter().map(decode).collect()
 }
 
 pub(crate) fn encode(shares: &[Share]) -> Result<Vec<Bytes>> {

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use metrics::Label;
 use weir_connectors_api::SinkContext;
 use weir_connectors_support::io_thread::Worker;
+use weir_connectors_support::table_labels;
 use weir_dataflow::row_problems::{ProblemKind, Reporter};
 use weir_dataflow::{Batch, Committer, Deferred, Result, SinkWriter};
 
@@ -38,11 +38,7 @@ impl IcebergWriter {
         context: &SinkContext,
     ) -> Result<Self> {
         let layout = Arc::clone(&target.layout);
-        let labels = [
-            Label::new("job", context.info.job.to_string()),
-            Label::new("table", sql_name.to_owned()),
-            Label::new("subtask", context.info.subtask.to_string()),
-        ];
+        let labels = table_labels(&context.info, sql_name);
         let uploads = Uploads::new(Arc::clone(&target), &labels, context);
         let open_files = OpenFiles::new(Arc::clone(&layout), uploads, context.buffer_bytes);
         Ok(Self {
@@ -73,10 +69,8 @@ impl SinkWriter for IcebergWriter {
             let converted = self.layout.columns.convert(rows.data())?;
             self.layout.partitioner.split(converted)
         })?;
-        self.worker.write(
-            Command::Write(parts.into_iter().flatten().collect()),
-            batch.num_rows(),
-        )
+        let parts = parts.into_iter().flatten().collect();
+        self.worker.write(Command::Write(parts), batch.num_rows())
     }
 
     fn end_of_data(&mut self) {

@@ -18,26 +18,14 @@ use crate::manifests::{self, Manifests, Merger};
 
 /// In the summary of every snapshot that Weir commits.
 pub(crate) const JOB_KEY: &str = "weir.job-id";
-/// The keys of a summary: a total, and what is added to it and removed from it.
-const TOTALS: [[&str; 3]; 6] = [
-    ["total-records", "added-records", "deleted-records"],
-    ["total-data-files", "added-data-files", "deleted-data-files"],
-    ["total-files-size", "added-files-size", "removed-files-size"],
-    [
-        "total-delete-files",
-        "added-delete-files",
-        "removed-delete-files",
-    ],
-    [
-        "total-position-deletes",
-        "added-position-deletes",
-        "removed-position-deletes",
-    ],
-    [
-        "total-equality-deletes",
-        "added-equality-deletes",
-        "removed-equality-deletes",
-    ],
+/// What a summary counts in `total-*` and `added-*`, and how the key for the removed ones begins.
+const TOTALS: [(&str, &str); 6] = [
+    ("records", "deleted"),
+    ("data-files", "deleted"),
+    ("files-size", "removed"),
+    ("delete-files", "removed"),
+    ("position-deletes", "removed"),
+    ("equality-deletes", "removed"),
 ];
 
 /// Without a ledger, the change must leave the table's rows as they are. False after a conflict. After an error, the outcome is unknown.
@@ -49,10 +37,8 @@ pub(crate) async fn commit(
 ) -> Fallible<bool> {
     let (table, metadata) = (&change.version.table, change.version.table.metadata());
     let id = (rand::random::<u64>() >> 1) as i64;
-    let (parent, sequence) = (
-        metadata.current_snapshot_id(),
-        metadata.next_sequence_number(),
-    );
+    let parent = metadata.current_snapshot_id();
+    let sequence = metadata.next_sequence_number();
 
     let added = change.added.iter().map(|(_, file)| file);
     let deletes = added.filter(|file| file.content_type() != DataContentType::Data);
@@ -70,10 +56,8 @@ pub(crate) async fn commit(
     }
     manifests.inherit(&change.removed, merger).await?;
     let mut properties = manifests.summary.build();
-    add_totals(
-        &mut properties,
-        metadata.current_snapshot().map(|parent| parent.summary()),
-    );
+    let before = metadata.current_snapshot().map(|parent| parent.summary());
+    add_totals(&mut properties, before);
     properties.insert(JOB_KEY.to_owned(), job.to_owned());
     properties
         .extend(ledger.map(|ledger| (ledger::SUMMARY_KEY.to_owned(), ledger.commits.to_string())));
@@ -116,21 +100,17 @@ pub(crate) async fn commit(
         Some(main) => main.retention.clone(),
         None => SnapshotRetention::branch(None, None, None),
     };
+    let (uuid, reference) = (metadata.uuid(), SnapshotReference::new(id, retention));
     let mut request = Request {
         requirements: vec![
-            TableRequirement::UuidMatch {
-                uuid: metadata.uuid(),
-            },
-            TableRequirement::RefSnapshotIdMatch {
-                r#ref: MAIN_BRANCH.to_owned(),
-                snapshot_id: parent,
-            },
+            TableRequirement::UuidMatch { uuid },
+            unchanged(MAIN_BRANCH, parent),
         ],
         updates: vec![
             TableUpdate::AddSnapshot { snapshot },
             TableUpdate::SetSnapshotRef {
                 ref_name: MAIN_BRANCH.to_owned(),
-                reference: SnapshotReference::new(id, retention),
+                reference,
             },
         ],
     };
@@ -146,16 +126,24 @@ pub(crate) async fn commit(
     Ok(is_committed)
 }
 
+/// Requires that a branch or tag is at this snapshot, or with `None` that it does not exist.
+pub(crate) fn unchanged(reference: &str, snapshot_id: Option<i64>) -> TableRequirement {
+    let r#ref = reference.to_owned();
+    TableRequirement::RefSnapshotIdMatch { r#ref, snapshot_id }
+}
+
 /// A total that the parent lacks is unknown.
 fn add_totals(summary: &mut HashMap<String, String>, parent: Option<&Summary>) {
     let number =
         |summary: &HashMap<String, String>, key: &str| summary.get(key)?.parse::<u64>().ok();
-    for [total, added, removed] in TOTALS {
+    for (counted, removed) in TOTALS {
+        let [total, added, removed] =
+            ["total", "added", removed].map(|word| format!("{word}-{counted}"));
         let before = parent.map_or(Some(0), |parent| {
-            number(&parent.additional_properties, total)
+            number(&parent.additional_properties, &total)
         });
-        let [added, removed] = [added, removed].map(|key| number(summary, key).unwrap_or(0));
+        let [added, removed] = [added, removed].map(|key| number(summary, &key).unwrap_or(0));
         let after = before.and_then(|before| before.checked_add(added)?.checked_sub(removed));
-        summary.extend(after.map(|after| (total.to_owned(), after.to_string())));
+        summary.extend(after.map(|after| (total, after.to_string())));
     }
 }

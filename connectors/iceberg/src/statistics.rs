@@ -1,77 +1,26 @@
-//! Derives the column statistics of a manifest entry from its rows and its Parquet footer.
+//! Derives the column statistics of a manifest entry from its Parquet footer.
 
 use std::cmp::Ordering;
-use std::collections::HashMap;
 
-use arrow::array::{Array as _, ArrayRef, AsArray as _, RecordBatch};
-use arrow::buffer::NullBuffer;
-use arrow::datatypes::{DataType, Fields, Float32Type, Float64Type};
 use iceberg::spec::{Datum, PrimitiveLiteral, PrimitiveType, Schema};
 use parquet::basic::Type as Physical;
 use parquet::file::metadata::{ColumnChunkMetaData, ParquetMetaData};
+use parquet::file::statistics::Statistics;
 
 use crate::settings::{Detail, Settings};
 use crate::share::{ColumnStatistics, Value};
 use crate::transform::prefix;
-use crate::types::id_of;
-
-/// For each floating-point field outside of collections, by its ID.
-#[derive(Default)]
-pub(crate) struct NanCounts(HashMap<i32, u64>);
-
-impl NanCounts {
-    pub(crate) fn add(&mut self, rows: &RecordBatch) {
-        self.add_fields(rows.schema_ref().fields(), rows.columns(), None);
-    }
-
-    fn add_fields(&mut self, fields: &Fields, columns: &[ArrayRef], parent: Option<&NullBuffer>) {
-        for (field, column) in fields.iter().zip(columns) {
-            let nulls = NullBuffer::union(parent, column.nulls());
-            let is_valid = |row: usize| nulls.as_ref().is_none_or(|nulls| nulls.is_valid(row));
-            let count = match column.data_type() {
-                DataType::Float32 => count_nans(
-                    column.as_primitive::<Float32Type>().values(),
-                    f32::is_nan,
-                    is_valid,
-                ),
-                DataType::Float64 => count_nans(
-                    column.as_primitive::<Float64Type>().values(),
-                    f64::is_nan,
-                    is_valid,
-                ),
-                DataType::Struct(children) => {
-                    self.add_fields(children, column.as_struct().columns(), nulls.as_ref());
-                    continue;
-                }
-                _ => continue,
-            };
-            if let Some(id) = id_of(field) {
-                *self.0.entry(id).or_default() += count;
-            }
-        }
-    }
-}
-
-fn count_nans<T: Copy>(
-    values: &[T],
-    is_nan: impl Fn(T) -> bool,
-    is_valid: impl Fn(usize) -> bool,
-) -> u64 {
-    let rows = values.iter().enumerate();
-    rows.filter(|(row, value)| is_nan(**value) && is_valid(*row))
-        .count() as u64
-}
 
 pub(crate) fn of_file(
     footer: &ParquetMetaData,
-    nans: &NanCounts,
     schema: &Schema,
     settings: &Settings,
 ) -> Vec<ColumnStatistics> {
     let leaves = footer.file_metadata().schema_descr().columns().iter();
     let columns = leaves.enumerate().filter_map(|(index, leaf)| {
         let id = leaf.self_type().get_basic_info().id();
-        let primitive = schema.field_by_id(id)?.field_type.as_primitive_type()?;
+        let field_type = &schema.field_by_id(id)?.field_type;
+        let primitive = field_type.as_primitive_type()?;
         let detail = settings.detail(schema.name_by_field_id(id)?);
         // Inside of collections, Parquet counts an empty one as a NULL element.
         if detail == Detail::None || leaf.max_rep_level() > 0 {
@@ -84,22 +33,28 @@ pub(crate) fn of_file(
             }
             Detail::None | Detail::Counts => None,
         };
+        let sum = |count: fn(&ColumnChunkMetaData) -> Option<u64>| -> Option<u64> {
+            chunks.iter().map(|chunk| count(chunk)).sum()
+        };
         Some(ColumnStatistics {
             id,
-            bytes: chunks
-                .iter()
-                .map(|chunk| chunk.compressed_size() as u64)
-                .sum(),
-            nulls: chunks
-                .iter()
-                .map(|chunk| chunk.statistics()?.null_count_opt())
-                .sum(),
-            nans: nans.0.get(&id).copied(),
+            bytes: sum(|chunk| Some(chunk.compressed_size() as u64))?,
+            nulls: sum(|chunk| chunk.statistics()?.null_count_opt()),
+            nans: sum(nans).filter(|_| field_type.is_floating_type()),
             lower: bound(Ordering::Less),
             upper: bound(Ordering::Greater),
         })
     });
     columns.collect()
+}
+
+fn is_all_null(chunk: &ColumnChunkMetaData) -> bool {
+    chunk.statistics().and_then(Statistics::null_count_opt) == Some(chunk.num_values() as u64)
+}
+
+fn nans(chunk: &ColumnChunkMetaData) -> Option<u64> {
+    let counted = chunk.statistics()?.nan_count_opt();
+    counted.or(is_all_null(chunk).then_some(0))
 }
 
 /// The least or greatest value. `None` if a row group with values has none.
@@ -109,11 +64,8 @@ fn extreme(
     side: Ordering,
 ) -> Option<Datum> {
     let mut found: Option<Datum> = None;
-    for chunk in chunks {
+    for chunk in chunks.iter().filter(|chunk| !is_all_null(chunk)) {
         let statistics = chunk.statistics()?;
-        if statistics.null_count_opt() == Some(chunk.num_values() as u64) {
-            continue;
-        }
         let bytes = if side.is_lt() {
             statistics.min_bytes_opt()
         } else {
@@ -134,13 +86,10 @@ fn extreme(
             }
             _ => {}
         }
-        let value = Datum::try_from_bytes(&bytes, primitive.clone())
-            .ok()
-            .filter(|value| !value.is_nan())?;
-        if found
-            .as_ref()
-            .is_none_or(|best| value.literal().partial_cmp(best.literal()) == Some(side))
-        {
+        let value = Datum::try_from_bytes(&bytes, primitive.clone()).ok();
+        let value = value.filter(|value| !value.is_nan())?;
+        let beats = |best: &Datum| value.literal().partial_cmp(best.literal()) == Some(side);
+        if found.as_ref().is_none_or(beats) {
             found = Some(value);
         }
     }
@@ -178,7 +127,6 @@ mod tests {
 
     #[test]
     fn a_bound_of_zero_includes_both_signs() {
-        use parquet::file::statistics::Statistics;
         use parquet::schema::{parser::parse_message_type, types::SchemaDescriptor};
 
         let schema = parse_message_type("message row { required double value; }").unwrap();

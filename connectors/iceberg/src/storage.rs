@@ -10,7 +10,6 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
-use iceberg::ErrorKind;
 use iceberg::io::{
     FileMetadata, FileRead, FileWrite, InputFile, OutputFile, Storage, StorageConfig,
     StorageFactory,
@@ -23,7 +22,7 @@ use weir_connectors_support::aws::Credentials;
 use weir_dataflow::{Error, Result};
 use weir_snapshot::{S3Access, SnapshotError, Store};
 
-use crate::catalog::error::{SYSTEM, carry, unsupported};
+use crate::catalog::error::{carry, unsupported};
 use crate::options::{IcebergOptions, LOCATIONS, is_location};
 
 /// Access to the files of one table. Cheap to clone.
@@ -95,10 +94,8 @@ impl Files {
         mut out: impl Write,
     ) -> Result<()> {
         let (store, name) = self.file(url)?;
-        let mut pieces = store
-            .read_from(name, range.start)
-            .await
-            .map_err(store_error)?;
+        let pieces = store.read_from(name, range.start).await;
+        let mut pieces = pieces.map_err(store_error)?;
         let mut left = range.end.saturating_sub(range.start) as usize;
         while left > 0 {
             let Some(piece) = pieces.next().await else {
@@ -149,10 +146,7 @@ pub(crate) fn store_error(error: SnapshotError) -> Error {
     let message = error.to_string();
     match error {
         SnapshotError::Url { .. } | SnapshotError::Denied { .. } => Error::Config(message),
-        _ => Error::External {
-            system: SYSTEM,
-            message,
-        },
+        _ => crate::external(message),
     }
 }
 
@@ -164,13 +158,13 @@ fn failed(error: SnapshotError) -> iceberg::Error {
 const BOUND: &str = "storage access cannot leave its process";
 
 impl Serialize for Files {
-    fn serialize<S: Serializer>(&self, _: S) -> std::result::Result<S::Ok, S::Error> {
+    fn serialize<S: Serializer>(&self, _: S) -> Result<S::Ok, S::Error> {
         Err(serde::ser::Error::custom(BOUND))
     }
 }
 
 impl<'de> Deserialize<'de> for Files {
-    fn deserialize<D: Deserializer<'de>>(_: D) -> std::result::Result<Self, D::Error> {
+    fn deserialize<D: Deserializer<'de>>(_: D) -> Result<Self, D::Error> {
         Err(serde::de::Error::custom(BOUND))
     }
 }
@@ -193,16 +187,8 @@ impl Storage for Files {
         store.exists(name).await.map_err(failed)
     }
 
-    async fn metadata(&self, url: &str) -> iceberg::Result<FileMetadata> {
-        let (store, name) = self.file(url).map_err(carry)?;
-        match store.head(name).await.map_err(failed)? {
-            Some(file) => Ok(FileMetadata {
-                size: file.size_bytes,
-            }),
-            None => Err(failed(SnapshotError::NotFound {
-                url: url.to_owned(),
-            })),
-        }
+    async fn metadata(&self, _: &str) -> iceberg::Result<FileMetadata> {
+        unsupported("reading a file in parts")
     }
 
     async fn read(&self, url: &str) -> iceberg::Result<Bytes> {
@@ -210,8 +196,8 @@ impl Storage for Files {
         store.get(name).await.map_err(failed)
     }
 
-    async fn reader(&self, url: &str) -> iceberg::Result<Box<dyn FileRead>> {
-        Ok(Box::new(Content(Storage::read(self, url).await?)))
+    async fn reader(&self, _: &str) -> iceberg::Result<Box<dyn FileRead>> {
+        unsupported("reading a file in parts")
     }
 
     async fn write(&self, url: &str, content: Bytes) -> iceberg::Result<()> {
@@ -220,11 +206,10 @@ impl Storage for Files {
     }
 
     async fn writer(&self, url: &str) -> iceberg::Result<Box<dyn FileWrite>> {
-        let (store, name) = self.file(url).map_err(carry)?;
         Ok(Box::new(Upload {
-            store,
-            name: name.to_owned(),
-            pieces: Vec::new(),
+            files: self.clone(),
+            url: url.to_owned(),
+            content: Vec::new(),
         }))
     }
 
@@ -237,11 +222,8 @@ impl Storage for Files {
         unsupported("deleting a directory")
     }
 
-    async fn delete_stream(&self, mut urls: BoxStream<'static, String>) -> iceberg::Result<()> {
-        while let Some(url) = urls.next().await {
-            self.delete(&url).await?;
-        }
-        Ok(())
+    async fn delete_stream(&self, _: BoxStream<'static, String>) -> iceberg::Result<()> {
+        unsupported("dropping a table")
     }
 
     fn new_input(&self, url: &str) -> iceberg::Result<InputFile> {
@@ -253,40 +235,24 @@ impl Storage for Files {
     }
 }
 
-struct Content(Bytes);
-
-#[async_trait]
-impl FileRead for Content {
-    async fn read(&self, range: Range<u64>) -> iceberg::Result<Bytes> {
-        let part = self.0.get(range.start as usize..range.end as usize);
-        part.map(|part| self.0.slice_ref(part))
-            .ok_or_else(|| iceberg::Error::new(ErrorKind::DataInvalid, "a file is truncated"))
-    }
-}
-
 struct Upload {
-    store: Store,
-    name: String,
-    pieces: Vec<Bytes>,
+    files: Files,
+    url: String,
+    content: Vec<u8>,
 }
 
 #[async_trait]
 impl FileWrite for Upload {
     async fn write(&mut self, piece: Bytes) -> iceberg::Result<()> {
-        self.pieces.push(piece);
+        self.content.extend_from_slice(&piece);
         Ok(())
     }
 
     async fn close(&mut self) -> iceberg::Result<FileMetadata> {
-        let content: Vec<u8> = self.pieces.concat();
-        let file = self
-            .store
-            .put(&self.name, content.into())
-            .await
-            .map_err(failed)?;
-        Ok(FileMetadata {
-            size: file.size_bytes,
-        })
+        let content = Bytes::from(std::mem::take(&mut self.content));
+        let size = content.len() as u64;
+        Storage::write(&self.files, &self.url, content).await?;
+        Ok(FileMetadata { size })
     }
 }
 
@@ -320,9 +286,7 @@ mod tests {
         writer.write("cd".into()).await.unwrap();
         assert!(!files.exists(&url).await.unwrap());
         assert_eq!(writer.close().await.unwrap().size, 4);
-        let reader = files.reader(&url).await.unwrap();
-        assert_eq!(reader.read(1..3).await.unwrap(), "bc");
-        assert!(reader.read(1..5).await.is_err());
+        assert_eq!(Storage::read(&files, &url).await.unwrap(), "abcd");
     }
 
     #[test]

@@ -93,15 +93,11 @@ impl Target {
 
     /// With its history. The caller holds [`Self::loading`].
     pub(crate) async fn load_whole(&self) -> Result<Table> {
-        find(self.catalog.as_ref(), &self.name)
-            .await?
-            .filter(|table| table.metadata().uuid().to_string() == self.uuid)
-            .ok_or_else(|| {
-                Error::Config(format!(
-                    "table '{}' was dropped or replaced while the job was writing to it",
-                    self.name
-                ))
-            })
+        let (name, found) = (&self.name, find(self.catalog.as_ref(), &self.name).await?);
+        let message =
+            || format!("table '{name}' was dropped or replaced while the job was writing to it");
+        let same = found.filter(|table| table.metadata().uuid().to_string() == self.uuid);
+        same.ok_or_else(|| Error::Config(message()))
     }
 
     /// The ledger has just had this count.
@@ -151,9 +147,8 @@ impl Target {
                 tracing::debug!("{}", failure("delete a file of", &self.name, &error));
             }
         };
-        stream::iter(urls)
-            .for_each_concurrent(PARALLEL_CALLS, delete)
-            .await;
+        let urls = stream::iter(urls);
+        urls.for_each_concurrent(PARALLEL_CALLS, delete).await;
     }
 }
 
@@ -181,16 +176,10 @@ pub(crate) fn recoverable(error: Error) -> Error {
 }
 
 pub(crate) async fn find(catalog: &dyn Catalog, name: &TableIdent) -> Result<Option<Table>> {
+    use ErrorKind::{NamespaceNotFound, TableNotFound};
     match catalog.load(name).await {
         Ok(table) => Ok(Some(table)),
-        Err(error)
-            if matches!(
-                error.kind(),
-                ErrorKind::TableNotFound | ErrorKind::NamespaceNotFound
-            ) =>
-        {
-            Ok(None)
-        }
+        Err(error) if matches!(error.kind(), TableNotFound | NamespaceNotFound) => Ok(None),
         Err(error) => Err(failure("load", name, &error)),
     }
 }

@@ -15,22 +15,19 @@ pub(crate) fn iceberg_fields(
     schema: &Schema,
     version: FormatVersion,
 ) -> Result<Vec<NestedFieldRef>> {
-    let mut last_id = schema.fields().len() as i32;
-    let mut fields = Vec::new();
-    for (id, field) in (1..).zip(schema.fields()) {
-        let mut mapper = Mapper {
-            column: field.name(),
+    let last_id = schema.fields().len() as i32;
+    let (mut mapper, mut fields) = (
+        Mapper {
+            column: "",
             version,
-            last_id: &mut last_id,
-        };
-        let logical = LogicalType::from_field(field).unwrap_or(LogicalType::Null);
-        let mapped = mapper.map(&logical)?;
-        fields.push(Arc::new(NestedField::new(
-            id,
-            field.name(),
-            mapped,
-            !field.is_nullable(),
-        )));
+            last_id,
+        },
+        Vec::new(),
+    );
+    for (id, field) in (1..).zip(schema.fields()) {
+        mapper.column = field.name();
+        let mapped = mapper.map(&LogicalType::from_field(field).unwrap_or(LogicalType::Null))?;
+        fields.push(NestedField::new(id, field.name(), mapped, !field.is_nullable()).into());
     }
     Ok(fields)
 }
@@ -38,7 +35,7 @@ pub(crate) fn iceberg_fields(
 struct Mapper<'a> {
     column: &'a str,
     version: FormatVersion,
-    last_id: &'a mut i32,
+    last_id: i32,
 }
 
 impl Mapper<'_> {
@@ -48,23 +45,17 @@ impl Mapper<'_> {
         logical: &LogicalType,
         is_nullable: bool,
     ) -> Result<NestedFieldRef> {
-        *self.last_id += 1;
-        let id = *self.last_id;
-        Ok(Arc::new(NestedField::new(
-            id,
-            name,
-            self.map(logical)?,
-            !is_nullable,
-        )))
+        self.last_id += 1;
+        let id = self.last_id;
+        Ok(NestedField::new(id, name, self.map(logical)?, !is_nullable).into())
     }
 
     fn map(&mut self, logical: &LogicalType) -> Result<Type> {
         Ok(match logical {
-            LogicalType::Array(element) => Type::List(ListType::new(self.field(
-                "element",
-                &element.logical_type,
-                element.nullable,
-            )?)),
+            LogicalType::Array(element) => {
+                let element = self.field("element", &element.logical_type, element.nullable)?;
+                Type::List(ListType::new(element))
+            }
             LogicalType::Map(key, value) => Type::Map(MapType::new(
                 self.field("key", &key.logical_type, false)?,
                 self.field("value", &value.logical_type, value.nullable)?,
@@ -77,9 +68,8 @@ impl Mapper<'_> {
                 let member = |(name, field): &(String, LogicalField)| {
                     self.field(name, &field.logical_type, field.nullable)
                 };
-                Type::Struct(StructType::new(
-                    fields.iter().map(member).collect::<Result<_>>()?,
-                ))
+                let members = fields.iter().map(member).collect::<Result<_>>()?;
+                Type::Struct(StructType::new(members))
             }
             _ => Type::Primitive(self.primitive(logical)?),
         })
@@ -124,10 +114,7 @@ impl Mapper<'_> {
 
 /// Whether values of `declared` can be stored without loss. The length of bytes is checked for each value.
 pub(crate) fn fits(declared: &PrimitiveType, stored: &PrimitiveType) -> bool {
-    use PrimitiveType::{
-        Binary, Decimal, Double, Fixed, Float, Int, Long, Timestamp, TimestampNs, Timestamptz,
-        TimestamptzNs, Uuid,
-    };
+    use PrimitiveType::*;
     match (declared, stored) {
         (
             Decimal { precision, scale },
@@ -156,11 +143,8 @@ pub(crate) fn arrow_field(field: &NestedField) -> Option<Field> {
     let data_type = match field.field_type.as_ref() {
         Type::Primitive(primitive) => arrow_type(primitive)?,
         Type::Struct(row) => {
-            let fields: Fields = row
-                .fields()
-                .iter()
-                .filter_map(|member| arrow_field(member))
-                .collect();
+            let members = row.fields().iter();
+            let fields = Fields::from_iter(members.filter_map(|member| arrow_field(member)));
             (!fields.is_empty()).then_some(DataType::Struct(fields))?
         }
         Type::List(list) => DataType::List(Arc::new(arrow_field(&list.element_field)?)),
@@ -175,11 +159,8 @@ pub(crate) fn arrow_field(field: &NestedField) -> Option<Field> {
 }
 
 pub(crate) fn id_of(field: &Field) -> Option<i32> {
-    field
-        .metadata()
-        .get(PARQUET_FIELD_ID_META_KEY)?
-        .parse()
-        .ok()
+    let id = field.metadata().get(PARQUET_FIELD_ID_META_KEY)?;
+    id.parse().ok()
 }
 
 fn arrow_type(primitive: &PrimitiveType) -> Option<DataType> {

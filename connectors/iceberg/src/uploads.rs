@@ -71,8 +71,7 @@ impl Uploads {
             self.writer,
             self.file_count
         );
-        let finished = draft.finish(url, partition, &layout.schema, &layout.settings)?;
-        Ok(finished.upload(self.target.files.clone()))
+        draft.finish(url, partition, &layout.schema, &self.target)
     }
 
     /// Reports a failed upload without waiting for the barrier.
@@ -84,19 +83,15 @@ impl Uploads {
     }
 
     fn wait_until(&mut self, running: usize) -> Result<()> {
-        while self.running.len() > running {
-            let outcome = self.runtime.block_on(self.running.join_next());
-            if let Some(outcome) = outcome {
-                self.collect(outcome)?;
-            }
+        while self.running.len() > running
+            && let Some(outcome) = self.runtime.block_on(self.running.join_next())
+        {
+            self.collect(outcome)?;
         }
         Ok(())
     }
 
-    fn collect(
-        &mut self,
-        outcome: std::result::Result<Result<WrittenFile>, JoinError>,
-    ) -> Result<()> {
+    fn collect(&mut self, outcome: Result<Result<WrittenFile>, JoinError>) -> Result<()> {
         let file = outcome
             .map_err(|error| Error::Internal(format!("an upload ended unexpectedly: {error}")))??;
         self.sent_rows.increment(file.rows);
@@ -116,10 +111,8 @@ impl Uploads {
         if self.uploaded.is_empty() && deleted.is_none() {
             return Ok(None);
         }
-        let seen_commits = self
-            .runtime
-            .block_on(self.target.recent_commits())
-            .map_err(recoverable)?;
+        let seen_commits = self.runtime.block_on(self.target.recent_commits());
+        let seen_commits = seen_commits.map_err(recoverable)?;
         self.share_count += 1;
         let layout = &self.target.layout;
         Ok(Some(Share {

@@ -38,7 +38,7 @@ pub(crate) async fn apply(
     shares: &[&Share],
 ) -> Fallible<()> {
     let (target, table) = (change.target, &change.version.table);
-    let contents = target.cache.contents(table).await?;
+    let (files, contents) = (&target.files, target.cache.contents(table).await?);
     let (mut added, mut found) = (Vec::new(), Found::new());
     let mut key = &[][..];
     // The cache has the bounds of the job's key, which a restored share need not have.
@@ -56,12 +56,9 @@ pub(crate) async fn apply(
                 let file = shape.data_file(deleted, Struct::empty())?;
                 changes.push(Arc::new(Entry::new(&file, &shape, key)));
             }
-            let earlier = contents.data.values().chain(&added);
-            let data = earlier
-                .filter(|data| key != bounded || changes.iter().any(|file| file.overlaps(data)));
-            index
-                .find(&target.files, &changes, &Vec::from_iter(data), &mut found)
-                .await?;
+            let mut data = Vec::from_iter(contents.data.values().chain(&added));
+            data.retain(|data| key != bounded || changes.iter().any(|file| file.overlaps(data)));
+            index.find(files, &changes, &data, &mut found).await?;
         }
         added.extend(changes.into_iter().take(share.files.len()));
     }
@@ -69,28 +66,16 @@ pub(crate) async fn apply(
     // Iceberg's Flink connector writes equality deletes, which many engines cannot read.
     let (started, schema) = (Instant::now(), table.metadata().current_schema());
     // Bounds leave out NULL.
-    let has_bounds = key == bounded
-        && key
-            .iter()
-            .all(|id| schema.field_by_id(*id).is_some_and(|field| field.required));
+    let is_required = |id: &i32| schema.field_by_id(*id).is_some_and(|field| field.required);
+    let has_bounds = key == bounded && key.iter().all(is_required);
     let convertible = contents
         .deletes()
         .filter(|delete| delete.is_equality_delete() && delete.equality_ids == key);
     for delete in convertible.take_while(|_| started.elapsed() < CONVERSION_TIME) {
-        let data = Vec::from_iter(
-            contents
-                .data
-                .values()
-                .filter(|data| delete.applies_to(data) && (!has_bounds || delete.overlaps(data))),
-        );
-        index
-            .find(
-                &target.files,
-                std::slice::from_ref(delete),
-                &data,
-                &mut found,
-            )
-            .await?;
+        let mut data = Vec::from_iter(contents.data.values());
+        data.retain(|data| delete.applies_to(data) && (!has_bounds || delete.overlaps(data)));
+        let changes = std::slice::from_ref(delete);
+        index.find(files, changes, &data, &mut found).await?;
         change.remove(delete);
     }
     change.delete_rows(&contents, found.into_values()).await
@@ -98,8 +83,8 @@ pub(crate) async fn apply(
 
 /// In the current types, to which those of all files convert.
 fn key_fields(ids: &[i32], schema: &Schema) -> Fallible<Fields> {
-    let field = |id: &i32| match schema
-        .as_struct()
+    let columns = schema.as_struct();
+    let field = |id: &i32| match columns
         .field_by_id(*id)
         .and_then(|field| arrow_field(field))
     {

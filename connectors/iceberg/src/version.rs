@@ -6,7 +6,7 @@ use iceberg::spec::{FormatVersion, SnapshotReference};
 use iceberg::table::Table;
 use serde::Deserialize;
 use serde_json::value::RawValue;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 use weir_dataflow::{Error, Result};
 
 use crate::ledger::Ledger;
@@ -72,22 +72,15 @@ fn without_history(text: &str, current: Option<i64>) -> serde_json::Result<Value
         id: i64,
     }
 
-    let parts: BTreeMap<String, &RawValue> = serde_json::from_str(text)?;
-    let mut json = Map::new();
-    for (key, part) in parts
-        .iter()
-        .filter(|(key, _)| !HISTORY.contains(&key.as_str()))
-    {
-        json.insert(key.clone(), serde_json::from_str(part.get())?);
-    }
-    let all: Option<Vec<&RawValue>> =
-        serde_json::from_str(parts.get("snapshots").map_or("null", |part| part.get()))?;
-    let mut snapshots: Vec<Value> = Vec::new();
-    for snapshot in all.into_iter().flatten() {
-        if Some(serde_json::from_str::<Snapshot>(snapshot.get())?.id) == current {
-            snapshots.push(serde_json::from_str(snapshot.get())?);
-        }
-    }
-    json.insert("snapshots".to_owned(), snapshots.into());
-    Ok(json.into())
+    let mut parts: BTreeMap<String, &RawValue> = serde_json::from_str(text)?;
+    let all = parts.get("snapshots").map_or("null", |part| part.get());
+    let all: Option<Vec<&RawValue>> = serde_json::from_str(all)?;
+    let is_current = |snapshot: &&RawValue| {
+        serde_json::from_str(snapshot.get()).is_ok_and(|Snapshot { id }| Some(id) == current)
+    };
+    let snapshots = Vec::from_iter(all.into_iter().flatten().find(is_current));
+    parts.retain(|key, _| !HISTORY.contains(&key.as_str()));
+    let mut json = serde_json::to_value(parts)?;
+    json["snapshots"] = serde_json::to_value(snapshots)?;
+    Ok(json)
 }

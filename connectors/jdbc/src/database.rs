@@ -140,12 +140,13 @@ impl Database {
         schema: &Schema,
         keys: Vec<usize>,
     ) -> Result<(Self, Table), Error> {
-        let opened = Self::find(options, schema, keys).await;
-        opened.map_err(|error| match error {
-            // No row is at fault, so none must become a dead letter.
-            Error::Data(message) => Error::Config(message),
-            error => error,
-        })
+        // No row is at fault, so none must become a dead letter.
+        Self::find(options, schema, keys)
+            .await
+            .map_err(|error| match error {
+                Error::Data(message) => Error::Config(message),
+                error => error,
+            })
     }
 
     async fn find(

@@ -80,10 +80,7 @@ impl SourceFactory for Jdbc {
         JdbcOptions::plan(options)?;
         check_metadata("jdbc", schema, &[])?;
         table::check_types(schema)?;
-        Ok(SourceDescription {
-            bounded: true,
-            ..SourceDescription::default()
-        })
+        Ok(SourceDescription::inserts(true))
     }
 
     fn open(
@@ -115,10 +112,7 @@ impl SinkFactory for Jdbc {
         }
         check_metadata("jdbc", schema, &[])?;
         table::check_types(schema)?;
-        Ok(SinkDescription::new(match primary_key {
-            [] => Accepts::InsertOnly,
-            _ => Accepts::Upsert,
-        }))
+        Ok(SinkDescription::new(Accepts::by_key(primary_key)))
     }
 
     fn open(

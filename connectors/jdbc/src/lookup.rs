@@ -77,12 +77,9 @@ impl Asked {
         // A query that is given up would lose its connection.
         let answers: Vec<LookupRows> =
             join_all(queries).await.into_iter().collect::<Result<_>>()?;
+        let found = answers.iter().flat_map(|answer| &answer.keys);
         Ok(LookupRows {
-            keys: answers
-                .iter()
-                .flat_map(|answer| &answer.keys)
-                .copied()
-                .collect(),
+            keys: found.copied().collect(),
             rows: concat_batches(&self.schema, answers.iter().map(|answer| &answer.rows))?,
         })
     }
@@ -137,11 +134,8 @@ impl Asked {
             results: after_number(table.shifts()),
         };
         let read = database.read(sql, &columns, &shifts, &mut each).await;
-        if read
-            .as_ref()
-            .err()
-            .is_none_or(|failure| failure.cause == Cause::Rows)
-        {
+        let failure = read.as_ref().err();
+        if failure.is_none_or(|failure| failure.cause == Cause::Rows) {
             self.idle.lock().push((database, table));
         }
         read?;

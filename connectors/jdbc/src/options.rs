@@ -43,9 +43,8 @@ pub(super) struct JdbcOptions {
 
 impl JdbcOptions {
     pub(super) fn in_job(self, settings: &BTreeMap<String, String>) -> Self {
-        let zone = settings
-            .get(TIME_ZONE.key)
-            .and_then(|name| Zone::parse(name));
+        let name = settings.get(TIME_ZONE.key);
+        let zone = name.and_then(|name| Zone::parse(name));
         Self {
             job_zone: zone.unwrap_or(Zone::Utc),
             ..self
@@ -132,27 +131,23 @@ fn partitions(options: &OptionReader<'_>) -> Result<Option<Partitions>> {
     ];
     let column = options.text(KEYS[0]);
     let number = options.integer(KEYS[1], 1..=10_000)?;
-    let bounds = [KEYS[2], KEYS[3]].map(|key| options.integer(key, i64::MIN..=i64::MAX));
-    match (column, number, bounds) {
-        (None, None, [Ok(None), Ok(None)]) => Ok(None),
-        (Some(column), Some(number), [Ok(Some(lower)), Ok(Some(upper))]) if lower <= upper => {
-            Ok(Some(Partitions {
-                column: column.to_owned(),
-                number: number as u32,
-                lower,
-                upper,
-            }))
-        }
-        (Some(_), Some(_), [Ok(Some(lower)), Ok(Some(upper))]) => {
+    let lower = options.integer(KEYS[2], i64::MIN..=i64::MAX)?;
+    let upper = options.integer(KEYS[3], i64::MIN..=i64::MAX)?;
+    match (column, number, lower, upper) {
+        (None, None, None, None) => Ok(None),
+        (Some(_), Some(_), Some(lower), Some(upper)) if lower > upper => {
             let expected = format!("at most the upper bound, {upper}");
             Err(options.invalid(KEYS[2], &lower.to_string(), &expected))
         }
-        (_, _, [lower, upper]) => {
-            lower.and(upper)?;
+        (Some(column), Some(number), Some(lower), Some(upper)) => Ok(Some(Partitions {
+            column: column.to_owned(),
+            number: number as u32,
+            lower,
+            upper,
+        })),
+        _ => {
             let keys = weir_connectors_api::options::quoted(KEYS.into_iter());
-            Err(Error::Config(format!(
-                "connector 'jdbc': set all of {keys}, or none of them"
-            )))
+            Err(options.refusal(&format!("set all of {keys}, or none of them")))
         }
     }
 }

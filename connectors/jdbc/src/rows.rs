@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
-use arrow::array::{RecordBatch, RecordBatchOptions};
+use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
 use weir_connectors_formats::column::{Column, Values};
 use weir_connectors_formats::scalar::{self, Scalar, ScalarRules};
 use weir_dataflow::Result;
+use weir_dataflow::schema::rows_of;
 
 use super::changes::Cell;
 use super::column::UNREADABLE;
@@ -91,13 +92,8 @@ impl Rows {
     /// The rows, of which none is left.
     pub(super) fn take(&mut self) -> Result<RecordBatch> {
         let columns = self.columns.iter_mut().map(Column::finish);
-        let options = RecordBatchOptions::new().with_row_count(Some(self.len));
-        let schema = Arc::clone(&self.schema);
         let columns = columns.collect::<Result<_>>()?;
-        self.len = 0;
-        Ok(RecordBatch::try_new_with_options(
-            schema, columns, &options,
-        )?)
+        rows_of(&self.schema, columns, std::mem::take(&mut self.len))
     }
 }
 

@@ -19,7 +19,6 @@ use weir_dataflow::{Error, Result};
 use super::external;
 pub use super::failure::is_transient;
 use super::failure::{self, Cause, Failure};
-use super::options::{SinkOptions, SourceOptions};
 use super::properties::{ClientSettings, Native};
 use super::security::Sasl;
 use crate::security::Tokens;
@@ -30,23 +29,14 @@ const PAUSES: Retry = Retry::new(Duration::from_millis(20), Duration::from_milli
 /// An older failure no longer explains an error. librdkafka repeats a lasting failure every 30 seconds.
 const FAILURE_LIFETIME: Duration = Duration::from_secs(60);
 
-/// The table's settings for a consumer that neither commits nor resets offsets by itself.
-pub fn consumer_config(options: &SourceOptions) -> Result<ClientConfig> {
-    Ok(config(&options.client, &options.consumer))
-}
-
-/// The table's settings for a producer, without those of batching and transactions.
-pub fn producer_config(options: &SinkOptions) -> Result<ClientConfig> {
-    Ok(config(&options.client, &options.send.producer))
-}
-
 /// The table's settings for a consumer that only looks up topics, and creates none.
 pub fn metadata_config(client: &ClientSettings) -> ClientConfig {
     let own = Native::from([("allow.auto.create.topics", "false".to_owned())]);
     config(client, &own)
 }
 
-fn config(client: &ClientSettings, own: &Native) -> ClientConfig {
+/// The table's settings for connections, and those of its consumer or producer.
+pub fn config(client: &ClientSettings, own: &Native) -> ClientConfig {
     let mut config = ClientConfig::new();
     // librdkafka reports a connection that the broker closed at this level.
     config.set_log_level(RDKafkaLogLevel::Info);
@@ -162,7 +152,7 @@ impl ClientEvents {
 
     /// Set for the mechanism OAUTHBEARER.
     pub fn tokens(&self) -> Option<&Tokens> {
-        match self.0.settings.security.sasl() {
+        match &self.0.settings.security.sasl {
             Some(Sasl::Bearer(tokens)) => Some(tokens),
             _ => None,
         }
@@ -228,31 +218,6 @@ impl ClientContext for ClientEvents {
 }
 
 impl ConsumerContext for ClientEvents {}
-
-/// Implements `ClientContext` for a type by forwarding to its `ClientEvents` field.
-macro_rules! delegate_client_context {
-    ($context:ty, $field:ident) => {
-        impl rdkafka::ClientContext for $context {
-            const ENABLE_REFRESH_OAUTH_TOKEN: bool = true;
-
-            fn log(&self, level: rdkafka::config::RDKafkaLogLevel, facility: &str, message: &str) {
-                rdkafka::ClientContext::log(&self.$field, level, facility, message);
-            }
-
-            fn error(&self, error: rdkafka::error::KafkaError, reason: &str) {
-                rdkafka::ClientContext::error(&self.$field, error, reason);
-            }
-
-            fn generate_oauth_token(
-                &self,
-                config: Option<&str>,
-            ) -> Result<rdkafka::client::OAuthToken, Box<dyn std::error::Error>> {
-                rdkafka::ClientContext::generate_oauth_token(&self.$field, config)
-            }
-        }
-    };
-}
-pub(super) use delegate_client_context;
 
 #[cfg(test)]
 mod tests {

@@ -13,7 +13,7 @@ use rdkafka::error::{KafkaError, KafkaResult, RDKafkaErrorCode};
 use rdkafka::{ClientContext, Offset, TopicPartitionList};
 use weir_dataflow::{Error, Result, SlotWaker};
 
-use super::client::{ClientEvents, consumer_config};
+use super::client::{ClientEvents, config};
 use super::fetch_policy::{FetchPolicy, Statistics};
 use super::ffi::consume::{BatchConsumer, leader_epoch};
 use super::ffi::settings::topic_setting;
@@ -102,7 +102,7 @@ impl Consumer {
         learned_brokers: &[String],
         waker: SlotWaker,
     ) -> Result<Self> {
-        let mut config = consumer_config(options)?;
+        let mut config = config(&options.client, &options.consumer);
         let brokers = [&options.client.brokers[..], learned_brokers].concat();
         config.set("bootstrap.servers", brokers.join(","));
         for (key, value) in policy.configure() {

@@ -1,16 +1,16 @@
 //! Records with keys to rows.
 
 use std::ops::Range;
-use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, RecordBatch, RecordBatchOptions, UInt32Array};
+use arrow::array::{Array, ArrayRef, RecordBatch, UInt32Array};
 use arrow::compute::{concat, take};
 use arrow::datatypes::{Schema, SchemaRef};
 use weir_connectors_formats::{DecodeError, Decoded, Decoder, Format, Skipping, renumber};
+use weir_connectors_formats::{batch_of, nullable};
 use weir_dataflow::{Result, RowKind};
 
 use super::raw_records::RawRecords;
-use super::record::{RecordFormat, nullable};
+use super::record::RecordFormat;
 
 /// One part of each record.
 struct PartDecoder {
@@ -193,9 +193,8 @@ impl RecordDecoder {
                 }
             });
         }
-        let options = RecordBatchOptions::new().with_row_count(Some(picked.len()));
         let columns = columns.into_iter().flatten().collect();
-        RecordBatch::try_new_with_options(Arc::clone(&self.schema), columns, &options)
+        batch_of(&self.schema, columns, picked.len())
     }
 }
 
@@ -265,9 +264,8 @@ fn with_nulls(
     let places = UInt32Array::from(places);
     let columns = rows.columns().iter();
     let columns = columns.map(|column| take(column, &places, None));
-    let options = RecordBatchOptions::new().with_row_count(Some(records));
     let columns = columns.collect::<Result<_, _>>()?;
-    let columns = RecordBatch::try_new_with_options(rows.schema(), columns, &options)?;
+    let columns = batch_of(rows.schema_ref(), columns, records)?;
     Ok(Decoded {
         record_of_row: Some((0..records as u32).collect()),
         ..Decoded::inserts(columns)

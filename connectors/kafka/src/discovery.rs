@@ -8,13 +8,13 @@ use weir_connectors_api::retry::Retry;
 use weir_dataflow::{Error, Result};
 
 use super::consumer::{Consumer, Partition};
+use super::offsets;
 use super::options::SourceOptions;
 use super::replay::Replay;
 use super::replay::look_up::LookUp;
 use super::restored::Restored;
 use super::split::{Split, owner};
 use super::topics::Topics;
-use super::{external, offsets};
 
 /// How long a topic may be missing. A broker that is busy or has just started learns of some topics late.
 pub const TOPIC_TIMEOUT: Duration = Duration::from_secs(10);
@@ -89,10 +89,7 @@ impl Discovery {
             None => self.restored.splits.iter().collect(),
         };
         // A replay reports a topic that the application has read as missing input.
-        let has_limit = self
-            .replay
-            .as_ref()
-            .is_some_and(|replay| replay.limit.is_some());
+        let has_limit = self.replay.iter().any(|replay| replay.limit.is_some());
         let named =
             named.filter(|name| !(has_limit && expected.iter().any(|split| split.topic == **name)));
         let restored = expected.iter().copied().filter(|split| {
@@ -104,10 +101,7 @@ impl Discovery {
 
     /// The error for a missing topic. The restart strategy applies to it.
     pub fn missing(&self, topic: &str) -> Error {
-        let brokers = self.options.client.brokers.join(",");
-        external(format!(
-            "topic '{topic}' does not exist at '{brokers}'; create it first"
-        ))
+        self.options.client.lacks(&format!("topic '{topic}'"))
     }
 
     /// A later discovery. Without `known`, it only lists the topics.

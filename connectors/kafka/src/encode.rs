@@ -3,15 +3,16 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use arrow::array::{Array, AsArray, RecordBatch, RecordBatchOptions, UInt32Array};
+use arrow::array::{Array, AsArray, RecordBatch, UInt32Array};
 use arrow::buffer::NullBuffer;
 use arrow::datatypes::{SchemaRef, TimestampMillisecondType};
 use weir_connectors_formats::{EncodedRecords, Encoder, Format};
+use weir_connectors_formats::{batch_of, nullable};
 use weir_connectors_support::changelog_key::ChangelogKey;
 use weir_dataflow::{Batch, Error, Result, RowKind};
 
 use super::metadata;
-use super::record::{Part, RecordFormat, nullable};
+use super::record::{Part, RecordFormat};
 use super::topics::Topics;
 
 /// One part of each record.
@@ -74,9 +75,7 @@ impl PartEncoder {
     fn encode(&mut self, batch: &Batch, out: &mut EncodedRecords) -> Result<()> {
         let columns = self.part.columns.iter();
         let columns = columns.map(|index| Arc::clone(batch.data().column(*index)));
-        let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
-        let schema = Arc::clone(&self.part.schema);
-        let data = RecordBatch::try_new_with_options(schema, columns.collect(), &options)?;
+        let data = batch_of(&self.part.schema, columns.collect(), batch.num_rows())?;
         self.encoder.encode(&batch.with_data(data)?, out)
     }
 

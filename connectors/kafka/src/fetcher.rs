@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use crossbeam_utils::sync::{Parker, Unparker};
+use parking_lot::Mutex;
 use weir_connectors_api::{Established, SourceContext};
 use weir_connectors_support::start_positions::Resolver;
 use weir_dataflow::{Result, SlotWaker};
@@ -39,18 +40,16 @@ impl Fetcher {
         context: &SourceContext,
     ) -> Result<Self> {
         let policy = FetchPolicy::new(discovery.options.fetch, context.wait, context.buffer_bytes);
-        let shared = Arc::new(Shared::new(Intake::new(partitions, policy.queue_bytes())));
+        let shared = Arc::new(Shared {
+            intake: Mutex::new(Intake::new(partitions, policy.queue_bytes())),
+            is_stopped: false.into(),
+            is_resting: false.into(),
+            commit: Mutex::default(),
+            outage: Mutex::default(),
+        });
         let parker = Parker::new();
         let unparker = parker.unparker().clone();
-        let worker = Worker::new(
-            discovery,
-            lag,
-            policy,
-            Arc::clone(&shared),
-            parker,
-            context.waker.clone(),
-            context.clock.clone(),
-        );
+        let worker = Worker::new(discovery, lag, policy, Arc::clone(&shared), parker, context);
         let name = format!("kafka-fetch-{}", context.info.subtask);
         Ok(Self {
             shared,

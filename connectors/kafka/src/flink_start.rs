@@ -1,12 +1,24 @@
 //! The offsets of a snapshot as options of Flink's Kafka connector.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 
 use bytes::Bytes;
 use weir_dataflow::Result;
 use weir_proto::v1;
 
 use crate::split::Split;
+
+/// The options that start a table at these offsets, by partition.
+pub(crate) fn options(offsets: &BTreeMap<impl Display, impl Display>) -> [(String, String); 2] {
+    let text = |(partition, offset)| format!("partition:{partition},offset:{offset}");
+    let offsets = Vec::from_iter(offsets.iter().map(text)).join(";");
+    [
+        ("mode", "specific-offsets".to_owned()),
+        ("specific-offsets", offsets),
+    ]
+    .map(|(key, value)| (format!("scan.startup.{key}"), value))
+}
 
 /// One for each topic, because Flink takes specific offsets only for a table with a single topic.
 pub(crate) fn starts(positions: &[Bytes]) -> Result<Vec<v1::SourceStart>> {
@@ -24,15 +36,9 @@ pub(crate) fn starts(positions: &[Bytes]) -> Result<Vec<v1::SourceStart>> {
         ""
     };
     let start = |(topic, offsets): (String, BTreeMap<i32, i64>)| {
-        let text = |(partition, offset)| format!("partition:{partition},offset:{offset}");
-        let offsets = Vec::from_iter(offsets.into_iter().map(text)).join(";");
-        let options = [
-            ("topic", topic),
-            ("scan.startup.mode", "specific-offsets".to_owned()),
-            ("scan.startup.specific-offsets", offsets),
-        ];
+        let topic = [("topic".to_owned(), topic)];
         v1::SourceStart {
-            options: options.map(|(key, value)| (key.to_owned(), value)).into(),
+            options: topic.into_iter().chain(options(&offsets)).collect(),
             note: note.to_owned(),
             ..Default::default()
         }

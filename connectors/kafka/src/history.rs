@@ -44,14 +44,7 @@ pub const STREAM: &Stream = &Stream {
 };
 
 fn start_at(options: &mut Options, offsets: &Positions) {
-    let offsets = offsets
-        .iter()
-        .map(|(partition, offset)| format!("partition:{partition},offset:{offset}"));
-    options.insert(STARTUP_MODE.to_owned(), "specific-offsets".to_owned());
-    options.insert(
-        "scan.startup.specific-offsets".to_owned(),
-        Vec::from_iter(offsets).join(";"),
-    );
+    options.extend(crate::flink_start::options(offsets));
 }
 
 fn positions(items: &[Bytes]) -> Result<Positions> {
@@ -68,19 +61,14 @@ fn logs(reader: &OptionReader<'_>, context: &SourceContext) -> Result<Vec<Log>> 
     let mut policy = FetchPolicy::new(options.fetch, context.wait, context.buffer_bytes);
     let consumer = Consumer::open(&options, &mut policy, &[], SlotWaker::none())?;
     let Some((topic, count)) = consumer.list(&options.topics)?.pop_first() else {
-        let (topic, brokers) = (
-            options.topics.single().unwrap_or_default(),
-            options.client.brokers.join(","),
-        );
-        return Err(external(format!(
-            "topic '{topic}' does not exist at '{brokers}'; create it first"
-        )));
+        let topic = options.topics.single().unwrap_or_default();
+        return Err(options.client.lacks(&format!("topic '{topic}'")));
     };
     let partitions = Vec::from_iter((0..count).map(|partition| (topic.clone(), partition)));
     let oldest = offsets::at(&consumer, &partitions, Offset::Beginning)?;
     let ends = offsets::at(&consumer, &partitions, Offset::End)?;
     // These tables do not claim to be exact.
-    let accepts_loss = reader.boolean(ALLOW_GAPS)? == Some(true) || reader.text(TIME).is_some();
+    let accepts_loss = reader.flag(ALLOW_GAPS)? || reader.text(TIME).is_some();
     let is_compacted = consumer.is_compacted(&topic, options.client.answer_timeout);
     let is_compacted = is_compacted.or(accepts_loss.then_some(false)).ok_or_else(|| {
         external(format!(

@@ -6,6 +6,7 @@ use metrics::{Counter, Gauge};
 use parking_lot::Mutex;
 use weir_common::metric_names;
 use weir_connectors_support::lag_gauge::LagGauge;
+use weir_connectors_support::table_labels;
 use weir_dataflow::OperatorInfo;
 
 use super::split::Split;
@@ -30,16 +31,15 @@ pub struct Lag {
 
 impl Lag {
     pub fn new(info: &OperatorInfo, table: &str) -> Self {
-        let labels = [
-            ("job", info.job.to_string()),
-            ("table", table.to_owned()),
-            ("subtask", info.subtask.to_string()),
-        ];
+        let labels = table_labels(info, table);
         Self {
             offsets: Arc::default(),
-            pending: LagGauge::new(metrics::gauge!(metric_names::PENDING_RECORDS, &labels)),
-            largest: metrics::gauge!(metric_names::RECORDS_LAG_MAX, &labels),
-            expired_positions: metrics::counter!(metric_names::EXPIRED_POSITIONS, &labels),
+            pending: LagGauge::new(metrics::gauge!(
+                metric_names::PENDING_RECORDS,
+                labels.iter()
+            )),
+            largest: metrics::gauge!(metric_names::RECORDS_LAG_MAX, labels.iter()),
+            expired_positions: metrics::counter!(metric_names::EXPIRED_POSITIONS, labels.iter()),
         }
     }
 

@@ -187,7 +187,7 @@ impl SourceOptions {
         read_common(reader)?;
         let topics = Topics::read(reader)?;
         let properties = Properties::read(reader)?;
-        let group = reader.text("properties.group.id").map(str::to_owned);
+        let group = reader.owned("properties.group.id");
         let default = match reader.connector() {
             UPSERT => "earliest-offset",
             _ if reader.keys().any(|key| key == history::TABLE) => "earliest-offset",
@@ -226,7 +226,7 @@ impl SourceOptions {
             "latest" => Reset::Latest,
             _ => Reset::None,
         });
-        let auto_commits = reader.boolean("properties.enable.auto.commit")? == Some(true);
+        let auto_commits = reader.flag("properties.enable.auto.commit")?;
         let interval = reader.integer("properties.auto.commit.interval.ms", 0..=i64::MAX)?;
         let interval = Duration::from_millis(interval.unwrap_or(5000).unsigned_abs());
         let commits = reader.boolean("properties.commit.offsets.on.checkpoint")?;
@@ -277,7 +277,7 @@ fn check_exactly_once(reader: &OptionReader<'_>, properties: &Properties) -> Res
              records are lost if a broker fails",
         ));
     }
-    if matches!(properties.client.security.sasl(), Some(Sasl::Kerberos(_))) {
+    if matches!(properties.client.security.sasl, Some(Sasl::Kerberos(_))) {
         return Err(Error::Config(format!(
             "connector '{}': 'sink.delivery-guarantee' = 'exactly-once' is not supported with \
              'properties.sasl.mechanism' = 'GSSAPI'; use 'at-least-once' or another mechanism",
@@ -322,7 +322,7 @@ impl SinkOptions {
         Ok(Self {
             topics,
             partitioning,
-            ignores_keys: reader.boolean("properties.partitioner.ignore.keys")? == Some(true),
+            ignores_keys: reader.flag("properties.partitioner.ignore.keys")?,
             guarantee,
             transactional_id_prefix: prefix.to_owned(),
             transaction_timeout: timeout_ms.map_or(TRANSACTION_TIMEOUT, |ms| {

@@ -25,11 +25,8 @@ pub enum Fetched {
     Records(RawRecords),
     /// The new state of a split that has changed without a record, or has reached its end.
     Moved(u32, Split),
-    /// Splits whose records of that time are all in earlier parts.
-    Quiet {
-        splits: Vec<u32>,
-        confirmed_ms: i64,
-    },
+    /// Splits whose records up to that time, in milliseconds, are all in earlier parts.
+    Quiet(Vec<u32>, i64),
 }
 
 /// Keeps the order within each split.
@@ -57,12 +54,9 @@ impl Outbox {
     /// Replaces an earlier report, so that they do not pile up under backpressure.
     pub fn push_quiet(&mut self, splits: Vec<u32>, confirmed_ms: i64) {
         self.parts
-            .retain(|part| !matches!(part, Fetched::Quiet { .. }));
+            .retain(|part| !matches!(part, Fetched::Quiet(..)));
         if !splits.is_empty() {
-            self.push(Fetched::Quiet {
-                splits,
-                confirmed_ms,
-            });
+            self.push(Fetched::Quiet(splits, confirmed_ms));
         }
     }
 
@@ -71,7 +65,7 @@ impl Outbox {
         let last = self.parts.iter_mut().rev().find(|part| match part {
             Fetched::Records(part) => part.split == split,
             Fetched::Moved(moved, _) => *moved == split,
-            Fetched::Quiet { splits, .. } => splits.contains(&split),
+            Fetched::Quiet(splits, _) => splits.contains(&split),
             Fetched::Splits(_)
             | Fetched::NoMoreSplits
             | Fetched::CaughtUp

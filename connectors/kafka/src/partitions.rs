@@ -36,9 +36,10 @@ const TRAILING_MARKERS: i64 = 16;
 /// The number of consecutive errors that gets a warning.
 const LASTING_ERRORS: u32 = 8;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 enum State {
     /// The consumer has to start at the split's position, or to stop if the split is finished.
+    #[default]
     Pending,
     Fetching,
     /// Stopped, so that other partitions get their turn.
@@ -46,6 +47,7 @@ enum State {
     Finished,
 }
 
+#[derive(Default)]
 struct Progress {
     split: Split,
     state: State,
@@ -173,22 +175,10 @@ impl Partitions {
             self.all.push(Progress {
                 is_new: is_configured && matches!(self.start, Start::Earliest),
                 is_at_start: true,
-                measured_offset: None,
                 is_configured,
-                short_since: None,
-                is_missing: false,
-                missing_since: None,
                 split,
-                state: State::Pending,
-                reset_to: None,
-                lead_bytes: 0,
-                broker: None,
-                end: None,
-                high_watermark: None,
-                first_end: None,
-                is_caught_up: false,
-                errors: 0,
                 quiet: self.quiet.clone(),
+                ..Progress::default()
             });
             self.check_topic_id(number)?;
         }
@@ -604,8 +594,7 @@ impl Progress {
 
 /// Adds the position of a record to an error.
 pub fn at(split: &Split, offset: i64, error: &Error) -> Error {
-    let (topic, partition) = (&split.topic, split.partition);
-    let text = format!("topic '{topic}', partition {partition}, offset {offset}: {error}");
+    let text = format!("{split}, offset {offset}: {error}");
     match error {
         Error::Config(_) => Error::Config(text),
         error if error.is_fatal() => Error::Data(text),

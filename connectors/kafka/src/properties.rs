@@ -28,6 +28,16 @@ pub struct ClientSettings {
     pub native: Native,
 }
 
+impl ClientSettings {
+    /// The error for a missing topic. The restart strategy applies to it.
+    pub fn lacks(&self, topic: &str) -> Error {
+        let brokers = self.brokers.join(",");
+        crate::external(format!(
+            "{topic} does not exist at '{brokers}'; create it first"
+        ))
+    }
+}
+
 /// How to write records.
 #[derive(Debug, Clone)]
 pub struct SendSettings {
@@ -247,7 +257,7 @@ fn client_settings(reader: &OptionReader<'_>) -> Result<ClientSettings> {
         ("bootstrap.servers", brokers.join(",")),
         ("client.id", id.clone()),
         ("enable.metrics.push", "false".to_owned()),
-        ("security.protocol", security.protocol().to_owned()),
+        ("security.protocol", security.protocol.to_owned()),
         ("socket.keepalive.enable", "true".to_owned()),
     ]);
     let canonical = "resolve_canonical_bootstrap_servers_only";

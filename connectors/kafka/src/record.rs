@@ -10,6 +10,8 @@ use weir_connectors_formats::{Format, RecordKind, Registry, is_of_value};
 use weir_dataflow::types::METADATA_KEY;
 use weir_dataflow::{Error, Result};
 
+use crate::raw_records::RawRecords;
+
 /// Name of the connector whose records are upserts.
 pub const UPSERT: &str = "upsert-kafka";
 
@@ -39,61 +41,57 @@ pub struct Part {
 /// The registries of a table's formats. Lookups and registration block: not for the slot's thread.
 #[derive(Clone)]
 pub struct Schemas {
-    key: Option<Arc<Registry>>,
-    value: Option<Arc<Registry>>,
+    /// Of the key and of the value.
+    registries: [Option<Arc<Registry>>; 2],
     runtime: Handle,
 }
 
 impl Schemas {
-    /// Before a record is decoded.
-    pub fn look_up(&self, key: Option<&[u8]>, value: Option<&[u8]>) -> Result<()> {
-        for (registry, part) in [(&self.key, key), (&self.value, value)] {
-            if let (Some(registry), Some(part)) = (registry, part) {
-                registry.prefetch_blocking(&self.runtime, part)?;
-            }
-        }
-        Ok(())
+    /// The key and the value of a record, as far as they name a schema.
+    fn parts<'a>(
+        &'a self,
+        records: &'a RawRecords,
+        index: usize,
+    ) -> impl Iterator<Item = (&'a Arc<Registry>, &'a [u8])> {
+        let parts = self
+            .registries
+            .iter()
+            .zip([records.key(index), records.payload(index)]);
+        parts.filter_map(|(registry, part)| registry.as_ref().zip(part))
     }
 
-    /// Whether a record needs no [`Self::look_up`].
-    pub fn are_cached(&self, key: Option<&[u8]>, value: Option<&[u8]>) -> bool {
-        let mut parts = [(&self.key, key), (&self.value, value)].into_iter();
-        parts.all(|(registry, part)| {
-            registry
-                .as_ref()
-                .zip(part)
-                .is_none_or(|(registry, part)| registry.has_schema(part))
-        })
+    /// Before a record is decoded.
+    pub fn look_up(&self, records: &RawRecords, index: usize) -> Result<()> {
+        let mut parts = self.parts(records, index);
+        parts.try_for_each(|(registry, part)| registry.prefetch_blocking(&self.runtime, part))
+    }
+
+    /// Whether no record needs a [`Self::look_up`].
+    pub fn are_cached(&self, records: &RawRecords) -> bool {
+        let mut parts = (0..records.len()).flat_map(|index| self.parts(records, index));
+        !self.has_registry() || parts.all(|(registry, part)| registry.has_schema(part))
     }
 
     /// The headers that can name the schemas of a key and a value.
     pub fn id_headers(&self) -> [Option<&'static [u8]>; 2] {
-        [(&self.key, false), (&self.value, true)]
-            .map(|(registry, is_value)| registry.as_ref()?.id_header(is_value))
+        [0, 1].map(|part: usize| self.registries[part].as_ref()?.id_header(part == 1))
     }
 
     pub fn has_registry(&self) -> bool {
-        self.key.is_some() || self.value.is_some()
+        self.registries.iter().any(Option::is_some)
     }
 
     /// Before the first row is encoded.
     pub fn register(&self) -> Result<()> {
-        let mut registries = self.key.iter().chain(&self.value);
+        let mut registries = self.registries.iter().flatten();
         registries.try_for_each(|registry| registry.register(&self.runtime))
     }
 
     /// Whether rows can be encoded.
     pub fn are_registered(&self) -> bool {
-        let mut registries = self.key.iter().chain(&self.value);
+        let mut registries = self.registries.iter().flatten();
         registries.all(|registry| registry.is_registered())
     }
-}
-
-/// The schema with NULL allowed in every field.
-pub fn nullable(schema: &SchemaRef) -> SchemaRef {
-    let fields = schema.fields().iter();
-    let fields = fields.map(|field| field.as_ref().clone().with_nullable(true));
-    Arc::new(Schema::new(fields.collect::<Vec<_>>()))
 }
 
 impl RecordFormat {
@@ -129,7 +127,8 @@ impl RecordFormat {
     }
 
     fn check(&self, reader: &OptionReader<'_>, table: &Schema) -> Result<()> {
-        let physical = physical_names(table);
+        let physical = table.fields().iter().filter(|field| !is_metadata(field));
+        let physical = Vec::from_iter(physical.map(|field| field.name().as_str()));
         for column in &self.key_columns {
             if !physical.contains(&column.as_str()) {
                 let names = weir_connectors_api::options::quoted(physical.iter().copied());
@@ -148,7 +147,8 @@ impl RecordFormat {
                 reader.connector()
             )));
         }
-        if self.is_upsert && (self.value.emits_updates() || self.key_emits_updates()) {
+        let mut formats = self.key.iter().chain([&self.value]);
+        if self.is_upsert && formats.any(Format::emits_updates) {
             return Err(Error::Config(format!(
                 "connector '{UPSERT}' requires an insert-only format, but '{}' is a changelog \
                  format",
@@ -162,8 +162,7 @@ impl RecordFormat {
     pub fn schemas(&self, runtime: &Handle) -> Schemas {
         let registry = |format: &Format| format.schema_registry().map(Arc::clone);
         Schemas {
-            key: self.key.as_ref().and_then(registry),
-            value: registry(&self.value),
+            registries: [self.key.as_ref().and_then(registry), registry(&self.value)],
             runtime: runtime.clone(),
         }
     }
@@ -174,10 +173,6 @@ impl RecordFormat {
         } else {
             RecordKind::of(&self.value)
         }
-    }
-
-    fn key_emits_updates(&self) -> bool {
-        self.key.as_ref().is_some_and(Format::emits_updates)
     }
 
     /// The columns of a key.
@@ -220,19 +215,9 @@ fn part(schema: &Schema, takes: impl Fn(&Field) -> bool, name: impl Fn(&Field) -
     }
 }
 
-fn physical_names(table: &Schema) -> Vec<&str> {
-    let fields = table.fields().iter();
-    fields
-        .filter(|field| !is_metadata(field))
-        .map(|field| field.name().as_str())
-        .collect()
-}
-
 fn declared_key(reader: &OptionReader<'_>) -> Result<(Option<Format>, Vec<String>)> {
     let format = Format::read(reader, "key.")?;
-    let listed = reader.text("key.fields").unwrap_or_default().split(';');
-    let names = listed.map(str::trim).filter(|name| !name.is_empty());
-    let columns: Vec<String> = names.map(str::to_owned).collect();
+    let columns = Vec::from_iter(reader.list("key.fields").map(str::to_owned));
     match (&format, columns.is_empty()) {
         (Some(_), true) => Err(Error::config(
             "connector 'kafka': 'key.format' needs 'key.fields', the list of key columns",

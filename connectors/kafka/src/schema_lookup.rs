@@ -11,7 +11,7 @@ use crate::split::Split;
 use crate::task::Task;
 
 pub struct SchemaLookup {
-    schemas: Schemas,
+    pub schemas: Schemas,
     waker: SlotWaker,
     running: Option<Task<Result<RawRecords>>>,
 }
@@ -28,13 +28,13 @@ impl SchemaLookup {
     /// Returns the records if they can be decoded now. Otherwise [`Self::poll`] does so later.
     pub fn admit(&mut self, records: RawRecords, split: &Split) -> Result<Option<RawRecords>> {
         assert!(!self.is_running(), "records would overtake earlier ones");
-        if self.are_ready(&records) {
+        if self.schemas.are_cached(&records) {
             return Ok(Some(records));
         }
         let (schemas, split) = (self.schemas.clone(), split.clone());
         let look_up = move || {
             for (index, entry) in records.entries.iter().enumerate() {
-                let found = schemas.look_up(records.key(index), records.payload(index));
+                let found = schemas.look_up(&records, index);
                 found.map_err(|error| at(&split, entry.offset, &error))?;
             }
             Ok(records)
@@ -42,14 +42,6 @@ impl SchemaLookup {
         let task = Task::spawn_waking("kafka-schemas", self.waker.clone(), look_up)?;
         self.running = Some(task);
         Ok(None)
-    }
-
-    pub fn are_ready(&self, records: &RawRecords) -> bool {
-        let is_ready = |index| {
-            self.schemas
-                .are_cached(records.key(index), records.payload(index))
-        };
-        !self.schemas.has_registry() || (0..records.len()).all(is_ready)
     }
 
     pub fn is_running(&self) -> bool {

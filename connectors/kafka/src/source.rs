@@ -12,6 +12,7 @@ use weir_connectors_support::gaps::Gap;
 use weir_connectors_support::portions::{Letters, Portion, Portions};
 use weir_connectors_support::quiet::QuietPeriod;
 use weir_connectors_support::start_positions::{self, StartPositions};
+use weir_connectors_support::table_labels;
 use weir_dataflow::row_problems::{Record, RowProblems};
 use weir_dataflow::schema::decode_schema;
 use weir_dataflow::{Batch, Deferred, Error, Result, SourceEvent, SourceReader};
@@ -52,7 +53,7 @@ pub struct KafkaSource {
     layout: Layout,
     decoder: RecordDecoder,
     fetcher: Fetcher,
-    schemas: SchemaLookup,
+    lookup: SchemaLookup,
     restored: Restored,
     start_positions: StartPositions<Vec<Split>>,
     /// By the number that events carry; finished ones stay, so that their state is kept.
@@ -115,10 +116,8 @@ impl KafkaSource {
             options.discovery_interval = options.discovery_interval.min(quiet.required() / 2);
         }
         let commits_offsets = options.commits_offsets;
-        let decode_errors = metrics::counter!(
-            metric_names::DECODE_ERRORS,
-            "job" => context.info.job.to_string(), "table" => spec.table.clone(), "subtask" => context.info.subtask.to_string()
-        );
+        let labels = table_labels(&context.info, &spec.table);
+        let decode_errors = metrics::counter!(metric_names::DECODE_ERRORS, labels);
         let (resolver, start_positions) = start_positions::channel();
         let partitions = Partitions::new(
             &options,
@@ -154,7 +153,7 @@ impl KafkaSource {
             unmerged: VecDeque::new(),
             layout,
             fetcher: Fetcher::start(discovery, partitions, lag, resolver, &context)?,
-            schemas: SchemaLookup::new(schemas, context.waker.clone()),
+            lookup: SchemaLookup::new(schemas, context.waker.clone()),
             start_positions,
             restored,
             decoder,
@@ -193,13 +192,10 @@ impl KafkaSource {
             }
             Fetched::Records(records) => {
                 let split = numbered(&self.splits, records.split)?;
-                let admitted = self.schemas.admit(records, split)?;
+                let admitted = self.lookup.admit(records, split)?;
                 return admitted.map_or(Ok(()), |records| self.decode_with_following(records));
             }
-            Fetched::Quiet {
-                splits,
-                confirmed_ms,
-            } => {
+            Fetched::Quiet(splits, confirmed_ms) => {
                 let event = |split| SourceEvent::SplitQuiet {
                     split,
                     confirmed_ms,
@@ -234,7 +230,7 @@ impl KafkaSource {
             self.merges_splits
                 && count <= self.row_limit.min(MERGED_RECORDS)
                 && bytes <= MERGED_BYTES
-                && self.schemas.are_ready(records)
+                && self.lookup.schemas.are_cached(records)
         });
         if others.is_empty() {
             return self.decode(first);
@@ -365,19 +361,13 @@ impl KafkaSource {
         }
         self.layout.assemble(decoded, |key, field| {
             let column = metadata::column(key, split, records, &records_of_rows)?;
-            match column.data_type() == field.data_type() {
-                true => Ok(column),
-                false => Ok(arrow::compute::cast(&column, field.data_type())?),
-            }
+            Ok(arrow::compute::cast(&column, field.data_type())?)
         })
     }
 }
 
 fn describe(split: &Split, offset: i64) -> String {
-    format!(
-        "topic '{}', partition {}, offset {offset}",
-        split.topic, split.partition
-    )
+    format!("{split}, offset {offset}")
 }
 
 fn numbered(splits: &[Split], number: u32) -> Result<&Split> {
@@ -425,14 +415,14 @@ impl SourceReader for KafkaSource {
             {
                 return Ok(SourceEvent::EndOfData);
             }
-            let looked_up = self.schemas.poll();
+            let looked_up = self.lookup.poll();
             if let Some(records) =
                 looked_up.map_err(|error| self.fetcher.established().classify("kafka", error))?
             {
                 self.decode(records)?;
                 continue;
             }
-            let next = if self.schemas.is_running() {
+            let next = if self.lookup.is_running() {
                 None
             } else if parts == PARTS_PER_POLL {
                 self.fetcher.wake_slot();
@@ -495,11 +485,7 @@ impl SourceReader for KafkaSource {
     }
 
     fn split_name(&self, split: u32) -> Option<String> {
-        let split = self.splits.get(split as usize)?;
-        Some(format!(
-            "topic '{}', partition {}",
-            split.topic, split.partition
-        ))
+        self.splits.get(split as usize).map(Split::to_string)
     }
 
     fn split_count(&self) -> Option<usize> {

@@ -44,6 +44,16 @@ pub fn owner(topic: &str, partition: i32, parallelism: u32) -> u32 {
     ((start + partition.unsigned_abs() as u64) % u64::from(parallelism)) as u32
 }
 
+impl std::fmt::Display for Split {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(
+            formatter,
+            "topic '{}', partition {}",
+            self.topic, self.partition
+        )
+    }
+}
+
 impl Split {
     /// All records are read.
     pub fn is_finished(&self) -> bool {
@@ -125,13 +135,11 @@ impl Split {
         let topic = fields
             .map(Option::unwrap_or_default)
             .join(&SEPARATOR.to_string());
-        (epoch.is_some() || self.topic_id.is_some() || self.is_watched).then(|| {
-            Self {
-                topic,
-                ..self.clone()
-            }
-            .encode()
-        })
+        let annotated = Self {
+            topic,
+            ..self.clone()
+        };
+        (epoch.is_some() || self.topic_id.is_some() || self.is_watched).then(|| annotated.encode())
     }
 
     /// The split that a decoded annotation describes; `None` if this is an ordinary split.

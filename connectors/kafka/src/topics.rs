@@ -44,8 +44,7 @@ impl Topics {
 
     fn named(reader: &OptionReader<'_>) -> Result<Self> {
         let text = reader.required("topic")?;
-        let names = text.split(';').map(|name| name.trim().to_owned());
-        let names: Vec<String> = names.filter(|name| !name.is_empty()).collect();
+        let names = Vec::from_iter(reader.list("topic").map(str::to_owned));
         match names.is_empty() {
             true => Err(reader.invalid("topic", text, "a topic, or several separated by ';'")),
             false => Ok(Self::Named(names)),

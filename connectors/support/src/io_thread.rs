@@ -41,20 +41,21 @@ pub struct Outlet<T> {
     waker: SlotWaker,
 }
 
-/// The reader was closed: the thread is to end.
-#[derive(Debug)]
-pub struct Closed;
+/// Ends the thread of a reader that was closed. Nobody gets to see it.
+pub fn closed() -> Error {
+    Error::internal("the reader was closed")
+}
 
 impl<T> Outlet<T> {
     /// Waits for room.
-    pub fn send(&self, item: T) -> Result<(), Closed> {
-        let sent = self.items.send(Ok(item)).map_err(|_| Closed);
+    pub fn send(&self, item: T) -> Result<()> {
+        let sent = self.items.send(Ok(item)).map_err(|_| closed());
         self.waker.wake();
         sent
     }
 
     /// Waits; ends early when the reader is closed.
-    pub fn sleep(&self, duration: Duration) -> Result<(), Closed> {
+    pub fn sleep(&self, duration: Duration) -> Result<()> {
         const STEP: Duration = Duration::from_millis(50);
         let mut left = duration;
         while !left.is_zero() && !self.is_closed() {
@@ -62,11 +63,12 @@ impl<T> Outlet<T> {
             std::thread::sleep(step);
             left -= step;
         }
-        if self.is_closed() {
-            Err(Closed)
-        } else {
-            Ok(())
-        }
+        self.check()
+    }
+
+    /// Fails if the reader is closed.
+    pub fn check(&self) -> Result<()> {
+        (!self.is_closed()).ok_or_else(closed)
     }
 
     pub fn is_closed(&self) -> bool {
@@ -83,14 +85,17 @@ pub enum Produced<T> {
     End,
 }
 
-impl<T: Send + 'static> Producer<T> {
+impl<T> Producer<T> {
     /// `work` gives its items to the outlet until it is done or the outlet is closed. An error that it returns comes behind the items.
     pub fn spawn(
         name: &str,
         capacity: usize,
         waker: SlotWaker,
         work: impl FnOnce(&Outlet<T>) -> Result<()> + Send + 'static,
-    ) -> Result<Self> {
+    ) -> Result<Self>
+    where
+        T: Send + 'static,
+    {
         let (sender, items) = bounded(capacity);
         let stop = Arc::new(AtomicBool::new(false));
         let outlet = Outlet {
@@ -138,9 +143,7 @@ impl<T: Send + 'static> Producer<T> {
 
 impl<T> Drop for Producer<T> {
     fn drop(&mut self) {
-        self.stop.store(true, Ordering::Release);
-        self.items = None;
-        join(&mut self.handle);
+        self.close();
     }
 }
 
@@ -272,9 +275,8 @@ impl<C: Send + 'static> Worker<C> {
     }
 
     fn check(&self) -> Result<()> {
-        self.failure
-            .get()
-            .map_or(Ok(()), |error| Err(error.duplicate()))
+        let failure = self.failure.get();
+        failure.map_or(Ok(()), |error| Err(error.duplicate()))
     }
 
     /// Whether every command has been carried out. If not, the slot is woken after the next one.

@@ -20,3 +20,15 @@ pub mod split_state;
 pub mod start_positions;
 pub mod tls;
 pub mod whole_table;
+
+use metrics::Label;
+use weir_dataflow::OperatorInfo;
+
+/// Of the metrics that one subtask has of a table.
+pub fn table_labels(info: &OperatorInfo, table: &str) -> Vec<Label> {
+    vec![
+        Label::new("job", info.job.to_string()),
+        Label::new("table", table.to_owned()),
+        Label::new("subtask", info.subtask.to_string()),
+    ]
+}

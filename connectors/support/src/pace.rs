@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use tokio::runtime::Handle;
-use tokio::task::JoinHandle;
+use tokio_util::task::AbortOnDropHandle;
 use weir_common::clock::Clock;
 use weir_dataflow::SlotWaker;
 
@@ -17,7 +17,7 @@ pub struct Pacer {
     clock: Clock,
     waker: SlotWaker,
     runtime: Handle,
-    alarm: Option<JoinHandle<()>>,
+    alarm: Option<AbortOnDropHandle<()>>,
     alarm_at: Instant,
 }
 
@@ -61,18 +61,11 @@ impl Pacer {
         let delay = PORTION.max(self.time_until_next_event());
         self.alarm_at = Instant::now() + delay;
         let waker = self.waker.clone();
-        self.alarm = Some(self.runtime.spawn(async move {
+        let alarm = self.runtime.spawn(async move {
             tokio::time::sleep(delay).await;
             waker.wake();
-        }));
-    }
-}
-
-impl Drop for Pacer {
-    fn drop(&mut self) {
-        if let Some(alarm) = &self.alarm {
-            alarm.abort();
-        }
+        });
+        self.alarm = Some(AbortOnDropHandle::new(alarm));
     }
 }
 

@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 
 use arrow::array::RecordBatch;
-use arrow::datatypes::{Schema, TimeUnit};
+use arrow::datatypes::Schema;
 use aws_sdk_dynamodb::types::AttributeValue;
 use aws_smithy_types::Blob;
 use weir_connectors_batching::{Encode, Entry, key_of};
@@ -23,6 +23,14 @@ pub(super) enum Change {
     Put(Item),
     /// By its key.
     Delete(Item),
+}
+
+impl Change {
+    fn into_entry(self) -> Entry<Self> {
+        let (Self::Put(item) | Self::Delete(item)) = &self;
+        let bytes = item_size(item);
+        Entry::new(self, bytes)
+    }
 }
 
 /// Encodes rows.
@@ -69,11 +77,7 @@ impl Items {
 
 /// Rows as items with these names.
 pub(super) fn items(names: &[String], rows: &RecordBatch) -> Result<Vec<Item>> {
-    let columns = rows
-        .columns()
-        .iter()
-        .map(|column| Column::new(column.as_ref()));
-    let columns = columns.collect::<Result<Vec<_>>>()?;
+    let columns = Column::all(rows.columns())?;
     let item = |row| {
         let attributes = names.iter().zip(&columns);
         let attributes = attributes.map(|(name, column)| (name.clone(), attribute(column, row)));
@@ -141,9 +145,9 @@ fn attribute(column: &Column<'_>, row: usize) -> AttributeValue {
             AttributeValue::S(text(|out| print::date(out, values.value(row).into())))
         }
         Cells::Time(values) => AttributeValue::N(time(values.value(row))),
-        Cells::Timestamp(values, unit, zoned) => {
-            AttributeValue::S(timestamp(values[row], *unit, *zoned))
-        }
+        Cells::Timestamp(values, unit, zoned) => AttributeValue::S(text(|out| {
+            print::java_timestamp(out, values[row], *unit, *zoned)
+        })),
         Cells::List(list, element) => {
             let entries = entries(list.value_offsets(), row);
             AttributeValue::L(entries.map(|entry| attribute(element, entry)).collect())
@@ -159,10 +163,6 @@ fn attribute(column: &Column<'_>, row: usize) -> AttributeValue {
             AttributeValue::M(fields.collect())
         }
     }
-}
-
-fn timestamp(value: i64, unit: TimeUnit, zoned: bool) -> String {
-    text(|out| print::java_timestamp(out, value, unit, zoned))
 }
 
 /// `HHMMSS` and the fraction, so that it sorts as a number.
@@ -209,11 +209,8 @@ impl Encode for Items {
     fn encode(&mut self, batch: &Batch, out: &mut Vec<Entry<Change>>) -> Result<()> {
         let columns = columns_of(batch)?;
         let Some(key) = &self.key else {
-            for row in 0..batch.num_rows() {
-                let item = self.item(&columns, row);
-                let bytes = item_size(&item);
-                out.push(Entry::new(Change::Put(item), bytes));
-            }
+            let items = (0..batch.num_rows()).map(|row| self.item(&columns, row));
+            out.extend(items.map(|item| Change::Put(item).into_entry()));
             return Ok(());
         };
         let keys = key.encode_batch(batch.data())?;
@@ -235,9 +232,7 @@ impl Encode for Items {
             } else {
                 Change::Put(self.item(&columns, row))
             };
-            let (Change::Put(item) | Change::Delete(item)) = &change;
-            let bytes = item_size(item);
-            out.push(Entry::new(change, bytes).with_key(key_of(keys.get(row))));
+            out.push(change.into_entry().with_key(key_of(keys.get(row))));
         }
         Ok(())
     }

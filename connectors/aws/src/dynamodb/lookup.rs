@@ -25,60 +25,34 @@ const MAX_PARTITION_KEY: usize = 2048;
 const MAX_SORT_KEY: usize = 1024;
 
 /// A table that is asked by some of its columns. Its futures need the runtime.
+#[derive(Clone)]
 pub(super) struct Lookup {
-    asked: Arc<Asked>,
-    has_whole_key: bool,
-}
-
-struct Asked {
-    table: String,
-    aws: AwsOptions,
-    schema: SchemaRef,
+    pub table: String,
+    pub aws: AwsOptions,
+    /// What is delivered.
+    pub schema: SchemaRef,
     /// The columns of `schema` that are known.
-    by: Vec<usize>,
-    service: OnceCell<Service>,
+    pub by: Vec<usize>,
+    /// They are all of the PRIMARY KEY.
+    pub has_whole_key: bool,
+    pub service: Arc<OnceCell<Service>>,
 }
 
-struct Service {
+pub(super) struct Service {
     client: Client,
     region: String,
     partition_key: String,
     sort_key: Option<String>,
 }
 
-impl Lookup {
-    /// `schema`: what is delivered; `by`: the columns of it whose values are known; `has_whole_key`: they are all of the PRIMARY KEY.
-    pub(super) fn new(
-        table: String,
-        aws: AwsOptions,
-        schema: SchemaRef,
-        by: Vec<usize>,
-        has_whole_key: bool,
-    ) -> Self {
-        Self {
-            has_whole_key,
-            asked: Arc::new(Asked {
-                table,
-                aws,
-                schema,
-                by,
-                service: OnceCell::new(),
-            }),
-        }
-    }
-}
-
 impl LookupTable for Lookup {
     fn lookup(&self, keys: RecordBatch) -> LookupFuture {
-        let asked = Arc::clone(&self.asked);
-        Box::pin(async move { asked.find(&keys).await })
+        let lookup = self.clone();
+        Box::pin(async move { lookup.find(&keys).await })
     }
 
     fn max_keys(&self) -> usize {
-        match self.has_whole_key {
-            true => MAX_KEYS,
-            false => 1,
-        }
+        if self.has_whole_key { MAX_KEYS } else { 1 }
     }
 }
 
@@ -92,15 +66,14 @@ pub(super) async fn check_table(table: &str, aws: &AwsOptions) -> Result<()> {
         .map_err(|failure| failure.into_error(SYSTEM, &action))
 }
 
-impl Asked {
+impl Lookup {
     async fn connect(&self) -> Result<Service> {
         let config = self.aws.load().await?;
         let client = Client::new(&config);
         let region = config.region().map(ToString::to_string).unwrap_or_default();
         let call = || client.describe_table().table_name(&self.table).send();
-        let answer = ask(call)
-            .await
-            .map_err(|failure| self.failed(&region, failure))?;
+        let answer = ask(call).await;
+        let answer = answer.map_err(|failure| self.failed(&region, failure))?;
         let key = answer.table().map(|table| table.key_schema());
         let of = |kind: &KeyType| {
             let mut elements = key.unwrap_or_default().iter();
@@ -158,11 +131,17 @@ impl Asked {
         for item in known {
             let mut key = item.clone();
             key.retain(|name, _| is_key(name));
-            let fits =
-                |(name, value): (&String, &AttributeValue)| match *name == service.partition_key {
-                    true => can_be_in_a_key(value, MAX_PARTITION_KEY),
-                    false => can_be_in_a_key(value, MAX_SORT_KEY),
-                };
+            let fits = |(name, value): (&String, &AttributeValue)| {
+                let is_sort_key = *name != service.partition_key;
+                can_be_in_a_key(
+                    value,
+                    if is_sort_key {
+                        MAX_SORT_KEY
+                    } else {
+                        MAX_PARTITION_KEY
+                    },
+                )
+            };
             if !key.iter().all(fits) {
                 continue;
             }
@@ -176,9 +155,7 @@ impl Asked {
         let mut throttling = Throttling::new();
         while !keys.is_empty() {
             let request = KeysAndAttributes::builder().set_keys(Some(std::mem::take(&mut keys)));
-            let request = request
-                .build()
-                .map_err(|error| Error::Internal(error.to_string()))?;
+            let request = request.build().map_err(Error::internal)?;
             let call = service.client.batch_get_item();
             let call = call.request_items(&self.table, request);
             let answer = throttling.call(|| call.clone().send()).await;

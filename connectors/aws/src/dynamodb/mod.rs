@@ -55,7 +55,7 @@ impl Options {
     fn read(reader: OptionReader<'_>) -> Result<Self> {
         let read = Self {
             table: reader.required("table-name")?.to_owned(),
-            ignore_nulls: reader.boolean("sink.ignore-nulls")?.unwrap_or(false),
+            ignore_nulls: reader.flag("sink.ignore-nulls")?,
             aws: AwsOptions::read(&reader)?,
             requests: crate::requests::read(&reader, &DEFAULTS)?,
             lookup: LookupOptions::read(&reader)?,
@@ -100,12 +100,7 @@ impl ConnectorFactory for Factory {
     }
 
     fn option_classes(&self) -> Vec<OptionClass> {
-        [
-            aws::OPTION_CLASSES,
-            weir_connectors_batching::OPTION_CLASSES,
-            option_classes::DYNAMODB,
-        ]
-        .concat()
+        option_classes::with_shared(option_classes::DYNAMODB)
     }
 
     fn location(&self, options: &weir_connectors_api::Options) -> Location {
@@ -121,7 +116,10 @@ impl ConnectorFactory for Factory {
     }
 
     fn refuse_source(&self) -> Option<Error> {
-        Some(refuse_scan())
+        Some(Error::config(
+            "connector 'dynamodb' does not support table scans: use a lookup join (FOR SYSTEM_TIME AS \
+             OF), or export the table to S3 and read it with the 'filesystem' connector",
+        ))
     }
 
     fn partitioning(&self) -> Partitioning {
@@ -148,10 +146,7 @@ impl SinkFactory for Factory {
         check_metadata(SYSTEM, schema, &[])?;
         let key = key_columns(schema, primary_key)?;
         Items::new(schema, &key, options.ignore_nulls)?;
-        Ok(SinkDescription::new(match primary_key {
-            [] => Accepts::InsertOnly,
-            _ => Accepts::Upsert,
-        }))
+        Ok(SinkDescription::new(Accepts::by_key(primary_key)))
     }
 
     fn open(
@@ -198,8 +193,14 @@ impl LookupFactory for Factory {
             by.any(|place| context.schema.field(*place).name() == name)
         };
         let has_whole_key = !spec.primary_key.is_empty() && spec.primary_key.iter().all(known);
-        let (schema, by) = (Arc::clone(&context.schema), context.keys.clone());
-        let lookup = Lookup::new(options.table, options.aws, schema, by, has_whole_key);
+        let lookup = Lookup {
+            table: options.table,
+            aws: options.aws,
+            schema: Arc::clone(&context.schema),
+            by: context.keys.clone(),
+            has_whole_key,
+            service: Arc::default(),
+        };
         Ok((Arc::new(lookup), options.lookup))
     }
 }
@@ -215,12 +216,4 @@ pub(crate) fn check_connection(
     let schema = decode_schema(&context.table.schema)?;
     let key = key_columns(&schema, &context.table.primary_key)?;
     context.wait(options.connect(&schema, &key))
-}
-
-/// What is read otherwise than by key.
-pub(crate) fn refuse_scan() -> Error {
-    Error::config(
-        "connector 'dynamodb' does not support table scans: use a lookup join (FOR SYSTEM_TIME AS \
-         OF), or export the table to S3 and read it with the 'filesystem' connector",
-    )
 }

@@ -1,6 +1,5 @@
 //! A table of the service.
 
-use std::collections::HashMap;
 use std::time::Duration;
 
 use arrow::datatypes::{DataType, Field};
@@ -80,16 +79,9 @@ impl Table {
     }
 
     fn check_key(&self, table: &TableDescription, declared: &[KeyColumn]) -> Result<()> {
-        let types = table.attribute_definitions().iter();
-        let types: HashMap<&str, &ScalarAttributeType> = types
-            .map(|attribute| (attribute.attribute_name(), attribute.attribute_type()))
-            .collect();
-        let names = Vec::from_iter(
-            table
-                .key_schema()
-                .iter()
-                .map(|element| element.attribute_name()),
-        );
+        let types = table.attribute_definitions();
+        let elements = table.key_schema().iter();
+        let names = Vec::from_iter(elements.map(|element| element.attribute_name()));
         let mismatch = |what: String| {
             let columns = names.join(", ");
             Err(Error::Config(format!(
@@ -111,7 +103,10 @@ impl Table {
             return mismatch(format!("not {}", quoted(given.into_iter())));
         }
         for column in declared {
-            let wanted = types.get(column.name.as_str()).copied();
+            let wanted = types
+                .iter()
+                .find(|known| known.attribute_name() == column.name);
+            let wanted = wanted.map(|known| known.attribute_type());
             if wanted != column.attribute_type.as_ref() {
                 return mismatch(format!(
                     "and '{}' has type {} in DynamoDB, but the column maps to {}",

@@ -9,8 +9,8 @@ use aws_smithy_types::Blob;
 use bytes::Bytes;
 use weir_connectors_api::columns::check_metadata;
 use weir_connectors_api::{
-    CheckContext, Connection, ConnectionCheck, ConnectorFactory, Location, OptionClass,
-    OptionReader, SecretOption, SinkContext, SinkDescription, SinkFactory,
+    ConnectionCheck, ConnectorFactory, Location, OptionClass, OptionReader, SecretOption,
+    SinkContext, SinkDescription, SinkFactory,
 };
 use weir_connectors_batching::{
     AsyncSink, AsyncSinkOptions, Defaults, Destination, Encode, Entry, SameKey, Sent,
@@ -34,14 +34,6 @@ const DEFAULTS: Defaults = Defaults {
     linger: Duration::ZERO,
     request_timeout: Duration::from_secs(60),
 };
-
-/// Why nothing is read from here, and what to do.
-pub(crate) fn refuse_source() -> Error {
-    Error::config(
-        "connector 'firehose' cannot be used as a source; read the delivery stream's destination \
-         ('filesystem' for S3) or its source stream ('kinesis', 'kafka') instead",
-    )
-}
 
 struct Options {
     stream: String,
@@ -75,12 +67,7 @@ impl ConnectorFactory for Factory {
     }
 
     fn option_classes(&self) -> Vec<OptionClass> {
-        [
-            aws::OPTION_CLASSES,
-            weir_connectors_batching::OPTION_CLASSES,
-            option_classes::FIREHOSE,
-        ]
-        .concat()
+        option_classes::with_shared(option_classes::FIREHOSE)
     }
 
     fn location(&self, options: &weir_connectors_api::Options) -> Location {
@@ -92,11 +79,14 @@ impl ConnectorFactory for Factory {
     }
 
     fn refuse_source(&self) -> Option<Error> {
-        Some(refuse_source())
+        Some(Error::config(
+            "connector 'firehose' cannot be used as a source; read the delivery stream's destination \
+             ('filesystem' for S3) or its source stream ('kinesis', 'kafka') instead",
+        ))
     }
 
     fn connection_check(&self) -> Option<ConnectionCheck> {
-        Some(check_connection)
+        Some(|reader, context| context.wait(DeliveryStream::connect(Options::read(reader)?)))
     }
 
     fn secrets(&self) -> Vec<SecretOption> {
@@ -142,13 +132,6 @@ impl SinkFactory for Factory {
         let sink = sink.ordered_by(key).after_registering(&format, &context);
         Ok(Box::new(sink))
     }
-}
-
-pub(crate) fn check_connection(
-    reader: OptionReader<'_>,
-    context: &CheckContext,
-) -> Result<Connection> {
-    context.wait(DeliveryStream::connect(Options::read(reader)?))
 }
 
 /// Rows as the bytes of records.

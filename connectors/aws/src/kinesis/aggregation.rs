@@ -125,11 +125,9 @@ impl Group {
             data,
             partition_key: self.partition_key,
         };
-        let entry = Entry::new(record, bytes);
-        match self.order {
-            Some(key) => entry.with_key(key),
-            None => entry,
-        }
+        let mut entry = Entry::new(record, bytes);
+        entry.key = self.order;
+        entry
     }
 }
 

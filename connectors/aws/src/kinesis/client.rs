@@ -35,14 +35,6 @@ pub(super) struct Kinesis {
     pub(super) is_emulated: bool,
 }
 
-/// Which shards are asked for.
-pub(super) enum Shards {
-    /// Within the retention period.
-    All,
-    /// That were open then; milliseconds since 1970.
-    OpenAt(i64),
-}
-
 /// Counts failures of one thing, and waits after each.
 pub(super) struct Attempts {
     backoff: Delays,
@@ -140,23 +132,17 @@ impl Kinesis {
         }
     }
 
-    /// In the order in which they were made.
+    /// In the order in which they were made: those that were open at a time, or else all within the retention period.
     pub(super) async fn shards(
         &self,
         stream: &Stream,
-        which: &Shards,
+        open_at_ms: Option<i64>,
     ) -> Result<Vec<types::Shard>> {
-        let filter = match which {
-            Shards::All => None,
-            Shards::OpenAt(ms) => Some(DateTime::from_millis(*ms)),
-        };
-        let filter = filter.map(|time| {
+        let filter = open_at_ms.map(|ms| {
             let filter = ShardFilter::builder().r#type(ShardFilterType::AtTimestamp);
-            filter.timestamp(time).build()
+            filter.timestamp(DateTime::from_millis(ms)).build()
         });
-        let filter = filter
-            .transpose()
-            .map_err(|error| Error::Internal(error.to_string()))?;
+        let filter = filter.transpose().map_err(Error::internal)?;
         let context = self.context("list the shards of", stream);
         let (mut shards, mut attempts) = (Vec::new(), Attempts::new(OUTAGE));
         let mut next: Option<String> = None;
@@ -183,11 +169,7 @@ impl Kinesis {
                 break;
             }
         }
-        shards.sort_by(|left, right| match left.shard_id == right.shard_id {
-            true => std::cmp::Ordering::Equal,
-            false if is_older(&left.shard_id, &right.shard_id) => std::cmp::Ordering::Less,
-            false => std::cmp::Ordering::Greater,
-        });
+        shards.sort_by_cached_key(|shard| (shard.shard_id.len(), shard.shard_id.clone()));
         Ok(shards)
     }
 
@@ -200,17 +182,16 @@ impl Kinesis {
         named: Vec<types::ChildShard>,
         interval: Duration,
     ) -> Result<Vec<Shard>> {
-        let named = named.into_iter().map(|child| {
-            let keys = child.hash_key_range.as_ref();
-            convert(&child.shard_id, keys)
-        });
+        let named = named
+            .iter()
+            .map(|child| convert(&child.shard_id, child.hash_key_range.as_ref()));
         let mut next = named.collect::<Result<Vec<_>>>()?;
         let has_all = |next: &[Shard]| {
             let position = super::frontier::Position::Beginning;
             place(&[shard.keys], next, &position).1.is_empty()
         };
         while !has_all(&next) {
-            let listed = self.shards(stream, &Shards::All).await?;
+            let listed = self.shards(stream, None).await?;
             let later = listed
                 .iter()
                 .filter(|other| is_older(&shard.id, &other.shard_id));

@@ -90,23 +90,19 @@ impl Kinesis {
         let began = Instant::now();
         loop {
             let request = self.client.register_stream_consumer();
-            match request.stream_arn(arn).consumer_name(name).send().await {
-                Ok(_) => return Ok(()),
-                Err(error) => {
-                    let failure = Failure::of_call(&error);
-                    if failure.code == REGISTERED {
-                        return Ok(());
-                    }
-                    // Not at once: consumers that are being made or removed count, too.
-                    if is_full(&failure) && began.elapsed() >= PATIENCE {
-                        let message = format!(
-                            "{context}: {failure}; deregister a consumer that is not used, or set 'source.reader.type' = 'POLLING'"
-                        );
-                        return Err(Error::external("kinesis", message));
-                    }
-                    attempts.wait(failure, &context).await?;
-                }
+            let answer = request.stream_arn(arn).consumer_name(name).send().await;
+            let failure = answer.err().map(|error| Failure::of_call(&error));
+            let Some(failure) = failure.filter(|failure| failure.code != REGISTERED) else {
+                return Ok(());
+            };
+            // Not at once: consumers that are being made or removed count, too.
+            if is_full(&failure) && began.elapsed() >= PATIENCE {
+                let message = format!(
+                    "{context}: {failure}; deregister a consumer that is not used, or set 'source.reader.type' = 'POLLING'"
+                );
+                return Err(Error::external("kinesis", message));
             }
+            attempts.wait(failure, &context).await?;
         }
     }
 

@@ -14,7 +14,7 @@ use weir_connectors_formats::{Format, Registry};
 use weir_connectors_support::start_positions::Resolver;
 use weir_dataflow::{Error, OperatorInfo, Result};
 
-use super::client::{Kinesis, OUTAGE, PATIENCE, Shards, of_listed};
+use super::client::{Kinesis, OUTAGE, PATIENCE, of_listed};
 use super::frontier::{Position, Shard, Slice, first_keys, place};
 use super::hash_range::HashRange;
 use super::options::{SourceOptions, Stream};
@@ -246,9 +246,9 @@ impl Work {
 
     /// Shards by which all subtasks deal out the keys of a stream, whenever each of them looks.
     async fn agreed(&self, kinesis: &Kinesis, stream: &Stream) -> Result<Vec<Shard>> {
-        let then = Shards::OpenAt(self.created_ms - AGREED_BEFORE_MS);
+        let then = Some(self.created_ms - AGREED_BEFORE_MS);
         // A stream that is younger has none of that time; the service may call that an error.
-        let open = match kinesis.shards(stream, &then).await {
+        let open = match kinesis.shards(stream, then).await {
             Err(error) if !error.is_fatal() => return Err(error),
             open => open.unwrap_or_default(),
         };
@@ -261,7 +261,7 @@ impl Work {
         if !open.is_empty() && !open.iter().enumerate().any(overlaps) {
             return Ok(open);
         }
-        let all = kinesis.shards(stream, &Shards::All).await?;
+        let all = kinesis.shards(stream, None).await?;
         let is_listed = |parent: &Option<String>| {
             all.iter()
                 .any(|shard| Some(&shard.shard_id) == parent.as_ref())
@@ -306,7 +306,7 @@ impl Work {
         }
         let mut backoff = Retry::CALLS.timeout(OUTAGE).backoff();
         loop {
-            let listed = kinesis.shards(stream, &Shards::All).await?;
+            let listed = kinesis.shards(stream, None).await?;
             let shards = listed.iter().map(of_listed).collect::<Result<Vec<_>>>()?;
             let (slices, left) = place(keys, &shards, &position);
             if left.is_empty() {

@@ -5,7 +5,7 @@ use aws_sdk_kinesis::types::ShardIteratorType;
 use serde::{Deserialize, Serialize};
 use weir_dataflow::{Error, Result};
 
-use super::client::{Kinesis, Shards};
+use super::client::Kinesis;
 use super::options::Stream;
 use super::records::UserRecord;
 
@@ -43,7 +43,7 @@ impl Oldest {
 
 impl FirstRecord {
     pub(super) async fn exists(&self, kinesis: &Kinesis, stream: &Stream) -> Result<bool> {
-        let shards = kinesis.shards(stream, &Shards::All).await?;
+        let shards = kinesis.shards(stream, None).await?;
         if shards.iter().all(|shard| shard.shard_id != self.shard) {
             return Ok(false);
         }

@@ -8,7 +8,7 @@ use weir_connectors_api::{OptionReader, SourceContext};
 use weir_connectors_support::history::{Log, Position, Positions, Stream};
 use weir_dataflow::Result;
 
-use super::client::{Kinesis, Shards};
+use super::client::Kinesis;
 use super::expiry::{MARGIN_MS, MIN_RETENTION_MS};
 use super::first_record::first_sequence_number;
 use super::options::SourceOptions;
@@ -54,7 +54,7 @@ async fn logs(reader: &OptionReader<'_>, context: &SourceContext) -> Result<Vec<
         return Ok(Vec::new());
     };
     let kinesis = Kinesis::new(&options.aws).await?;
-    let shards = kinesis.shards(stream, &Shards::All).await?;
+    let shards = kinesis.shards(stream, None).await?;
     // The retention period may have been shorter than it is now.
     let retained_since_ms = context.clock.now_ms() - MIN_RETENTION_MS + MARGIN_MS;
     let retention = Retentions::default().of(&kinesis, stream).await;

@@ -71,12 +71,7 @@ impl ConnectorFactory for Factory {
     }
 
     fn option_classes(&self) -> Vec<OptionClass> {
-        [
-            aws::OPTION_CLASSES,
-            weir_connectors_batching::OPTION_CLASSES,
-            option_classes::KINESIS,
-        ]
-        .concat()
+        option_classes::with_shared(option_classes::KINESIS)
     }
 
     fn location(&self, options: &Options) -> Location {
@@ -265,7 +260,7 @@ pub(crate) fn check_connection(
     context.wait(async {
         let kinesis = client::Kinesis::new(&options.aws).await?;
         for stream in &options.streams {
-            kinesis.shards(stream, &client::Shards::All).await?;
+            kinesis.shards(stream, None).await?;
         }
         Ok(())
     })

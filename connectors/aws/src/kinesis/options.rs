@@ -23,7 +23,7 @@ const CONSUMER_ARN: &str = "scan.stream.efo.consumerarn";
 const MAX_RECORDS: i64 = 10_000;
 
 /// A stream, as the service is asked for it.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct Stream {
     pub(super) name: String,
     pub(super) arn: Option<String>,
@@ -135,11 +135,7 @@ pub(super) fn streams(reader: &OptionReader<'_>) -> Result<(Vec<Stream>, AwsOpti
             ));
         }
     };
-    let parts = text
-        .split(';')
-        .map(str::trim)
-        .filter(|part| !part.is_empty());
-    let streams: Option<Vec<Stream>> = parts.map(Stream::read).collect();
+    let streams: Option<Vec<Stream>> = reader.list(key).map(Stream::read).collect();
     let Some(mut streams) = streams.filter(|streams| !streams.is_empty()) else {
         return Err(reader.invalid(
             key,
@@ -147,24 +143,20 @@ pub(super) fn streams(reader: &OptionReader<'_>) -> Result<(Vec<Stream>, AwsOpti
             "a stream such as 'arn:aws:kinesis:eu-west-1:012345678901:stream/orders', or several separated by ';'",
         ));
     };
-    streams.sort_by(|left, right| (&left.name, &left.arn).cmp(&(&right.name, &right.arn)));
+    streams.sort();
     streams.dedup();
     let mut aws = AwsOptions::read(reader)?;
     for stream in &streams {
-        let Some(region) = stream.region() else {
-            continue;
-        };
-        match &aws.region {
-            None => aws.region = Some(region.to_owned()),
-            Some(other) if other != region => {
-                return Err(Error::Config(format!(
-                    "connector 'kinesis': the ARN of stream '{}' is in region '{region}', but the \
+        if let Some(region) = stream.region()
+            && let other = aws.region.get_or_insert_with(|| region.to_owned())
+            && other != region
+        {
+            return Err(Error::Config(format!(
+                "connector 'kinesis': the ARN of stream '{}' is in region '{region}', but the \
                      table's region is '{other}'; correct 'aws.region', or create one table per \
                      region",
-                    stream.name
-                )));
-            }
-            Some(_) => {}
+                stream.name
+            )));
         }
     }
     Ok((streams, aws))
@@ -198,16 +190,13 @@ fn start(reader: &OptionReader<'_>) -> Result<Start> {
                 return Err(reader.invalid(key, format, &expected));
             }
             let format = format.map_or(ISO_8601, |(_, format)| format);
-            timestamp_ms(text, format)
-                .map(Start::Timestamp)
-                .ok_or_else(|| {
-                    let expected = match format {
-                        ISO_8601 => "such as '2026-04-04T19:58:46.480+00:00'".to_owned(),
-                        format => format!("in the format '{format}'"),
-                    };
-                    let expected = format!("a time {expected}, or seconds since 1970");
-                    reader.invalid(key, text, &expected)
-                })
+            let example = match format {
+                ISO_8601 => "such as '2026-04-04T19:58:46.480+00:00'".to_owned(),
+                format => format!("in the format '{format}'"),
+            };
+            let expected = format!("a time {example}, or seconds since 1970");
+            let start = timestamp_ms(text, format).map(Start::Timestamp);
+            start.ok_or_else(|| reader.invalid(key, text, &expected))
         }
         _ => Ok(Start::Latest),
     }

@@ -60,12 +60,8 @@ impl Filter {
             slices: slices.collect(),
             is_open: false,
         };
-        let first = filter.slices.first().map(|(_, position)| position.clone());
-        filter.is_open = filter.has_whole_shard()
-            && filter
-                .slices
-                .iter()
-                .all(|(_, position)| Some(position) == first.as_ref());
+        let mut pairs = filter.slices.array_windows();
+        filter.is_open = filter.has_whole_shard() && pairs.all(|[left, right]| left.1 == right.1);
         filter
     }
 

@@ -19,6 +19,7 @@ use weir_connectors_support::gaps::{Gap, Gaps};
 use weir_connectors_support::portions::Portions;
 use weir_connectors_support::quiet::QuietPeriod;
 use weir_connectors_support::start_positions::{self, StartPositions};
+use weir_connectors_support::table_labels;
 use weir_dataflow::row_problems::RowProblems;
 use weir_dataflow::schema::decode_schema;
 use weir_dataflow::{Deferred, Error, Result, SourceEvent, SourceReader};
@@ -123,11 +124,7 @@ impl KinesisSource {
             .unzip();
         let (resolver, start_positions) = start_positions::channel();
         let info = &context.info;
-        let labels = vec![
-            metrics::Label::new("job", info.job.to_string()),
-            metrics::Label::new("table", spec.table.clone()),
-            metrics::Label::new("subtask", info.subtask.to_string()),
-        ];
+        let labels = table_labels(info, &spec.table);
         Ok(Self {
             table: spec.table.clone(),
             gaps: Gaps::new(spec, context, |gap| {

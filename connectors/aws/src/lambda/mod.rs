@@ -8,8 +8,8 @@ use std::time::Duration;
 use arrow::datatypes::{Schema, SchemaRef};
 use weir_connectors_api::columns::check_metadata;
 use weir_connectors_api::{
-    CheckContext, Connection, ConnectionCheck, ConnectorFactory, Location, OptionClass,
-    OptionReader, SecretOption, SinkContext, SinkDescription, SinkFactory,
+    ConnectionCheck, ConnectorFactory, Location, OptionClass, OptionReader, SecretOption,
+    SinkContext, SinkDescription, SinkFactory,
 };
 use weir_connectors_batching::{AsyncSink, AsyncSinkOptions, Defaults, Numbers, changelog_key};
 use weir_connectors_formats::Format;
@@ -76,11 +76,7 @@ impl Options {
                  function",
             ));
         }
-        let key = reader.text("key.fields").unwrap_or_default();
-        let key = key
-            .split(';')
-            .map(str::trim)
-            .filter(|name| !name.is_empty());
+        let key = reader.list("key.fields");
         let format = Format::required(&reader, "")?;
         if format.name() == "avro" || format.needs_message_queue() {
             return Err(Error::config(
@@ -91,7 +87,7 @@ impl Options {
         let read = Self {
             invocation: Invocation {
                 function: reader.required("function-name")?.to_owned(),
-                qualifier: reader.text("qualifier").map(str::to_owned),
+                qualifier: reader.owned("qualifier"),
                 is_event,
                 max_attempts: max_attempts.map(|attempts| attempts as u32),
             },
@@ -102,6 +98,10 @@ impl Options {
         };
         reader.finish()?;
         Ok(read)
+    }
+
+    fn connect(self) -> impl Future<Output = Result<Function>> {
+        Function::connect(self.invocation, self.aws, self.requests.request_timeout)
     }
 
     fn messages(&self, schema: &SchemaRef, numbers: Numbers) -> Result<Messages> {
@@ -125,12 +125,7 @@ impl ConnectorFactory for Factory {
     }
 
     fn option_classes(&self) -> Vec<OptionClass> {
-        [
-            aws::OPTION_CLASSES,
-            weir_connectors_batching::OPTION_CLASSES,
-            option_classes::LAMBDA,
-        ]
-        .concat()
+        option_classes::with_shared(option_classes::LAMBDA)
     }
 
     fn location(&self, options: &weir_connectors_api::Options) -> Location {
@@ -142,7 +137,7 @@ impl ConnectorFactory for Factory {
     }
 
     fn connection_check(&self) -> Option<ConnectionCheck> {
-        Some(check_connection)
+        Some(|reader, context| context.wait(Options::read(reader)?.connect()))
     }
 
     fn secrets(&self) -> Vec<SecretOption> {
@@ -180,19 +175,8 @@ impl SinkFactory for Factory {
         let options = Options::read(reader)?;
         let messages = options.messages(&context.schema, Numbers::new(&context.info))?;
         let key = changelog_key(&options.format, spec, &context.schema)?;
-        let timeout = options.requests.request_timeout;
-        let connect = Function::connect(options.invocation, options.aws, timeout);
-        let requests = options.requests;
+        let (requests, connect) = (options.requests.clone(), options.connect());
         let sink = AsyncSink::open(SYSTEM, &spec.table, &context, requests, messages, connect)?;
         Ok(Box::new(sink.ordered_by(key)))
     }
-}
-
-pub(crate) fn check_connection(
-    reader: OptionReader<'_>,
-    context: &CheckContext,
-) -> Result<Connection> {
-    let options = Options::read(reader)?;
-    let timeout = options.requests.request_timeout;
-    context.wait(Function::connect(options.invocation, options.aws, timeout))
 }

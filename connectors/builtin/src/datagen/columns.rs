@@ -1,5 +1,6 @@
 //! Rows n..n+k as columns.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use arrow::array::{
@@ -44,13 +45,10 @@ impl Generator {
     /// `rows` rows from number `first` on; `now_ms` is the wall clock.
     pub fn batch(&self, first: u64, rows: usize, now_ms: i64) -> Result<RecordBatch> {
         let numbers = first..first + rows as u64;
-        let columns = self
-            .rules
-            .iter()
-            .zip(self.schema.fields())
-            .enumerate()
-            .map(|(index, (rule, field))| self.values(index, rule, field, numbers.clone(), now_ms))
-            .collect::<Result<Vec<_>>>()?;
+        let columns = self.rules.iter().zip(self.schema.fields()).enumerate();
+        let columns = columns
+            .map(|(index, (rule, field))| self.values(index, rule, field, numbers.clone(), now_ms));
+        let columns = columns.collect::<Result<Vec<_>>>()?;
         rows_of(&self.schema, columns, rows)
     }
 
@@ -60,11 +58,18 @@ impl Generator {
         index: usize,
         rule: &ColumnRule,
         field: &FieldRef,
-        rows: std::ops::Range<u64>,
+        rows: Range<u64>,
         now_ms: i64,
     ) -> Result<ArrayRef> {
         let values = self.column(index, &rule.rule, field, rows.clone(), now_ms)?;
-        self.with_nulls(index, rule.null_rate, rows, values)
+        if rule.null_rate <= 0.0 {
+            return Ok(values);
+        }
+        let is_valid = |row| unit(draw(self.seed, index, row, u64::MAX)) >= rule.null_rate;
+        let nulls = Some(NullBuffer::from_iter(rows.map(is_valid)));
+        Ok(make_array(
+            values.to_data().into_builder().nulls(nulls).build()?,
+        ))
     }
 
     fn column(
@@ -72,7 +77,7 @@ impl Generator {
         index: usize,
         rule: &Rule,
         field: &FieldRef,
-        rows: std::ops::Range<u64>,
+        rows: Range<u64>,
         now_ms: i64,
     ) -> Result<ArrayRef> {
         let draw = |row: u64| draw(self.seed, index, row, 0);
@@ -127,11 +132,7 @@ impl Generator {
                 Arc::new(TimestampMillisecondArray::from_iter_values(times))
             }
         };
-        if values.data_type() == field.data_type() {
-            Ok(values)
-        } else {
-            Ok(cast(&values, field.data_type())?)
-        }
+        Ok(cast(&values, field.data_type())?)
     }
 
     fn length(&self, index: usize, length: Length, row: u64) -> usize {
@@ -141,12 +142,10 @@ impl Generator {
         }
     }
 
-    fn texts(&self, index: usize, length: Length, rows: std::ops::Range<u64>) -> ArrayRef {
+    fn texts(&self, index: usize, length: Length, rows: Range<u64>) -> ArrayRef {
         const DIGITS: &[u8; 16] = b"0123456789abcdef";
-        let mut builder = StringBuilder::with_capacity(
-            (rows.end - rows.start) as usize,
-            (rows.end - rows.start) as usize * length.most,
-        );
+        let count = (rows.end - rows.start) as usize;
+        let mut builder = StringBuilder::with_capacity(count, count * length.most);
         let mut text = String::with_capacity(length.most + 16);
         for row in rows {
             let length = self.length(index, length, row);
@@ -166,7 +165,7 @@ impl Generator {
         Arc::new(builder.finish())
     }
 
-    fn bytes(&self, index: usize, length: Length, rows: std::ops::Range<u64>) -> ArrayRef {
+    fn bytes(&self, index: usize, length: Length, rows: Range<u64>) -> ArrayRef {
         let mut builder = BinaryBuilder::new();
         for row in rows {
             let byte = |position: usize| draw(self.seed, index, row, 1 + position as u64) as u8;
@@ -174,24 +173,6 @@ impl Generator {
             builder.append_value((0..length).map(byte).collect::<Vec<_>>());
         }
         Arc::new(builder.finish())
-    }
-
-    fn with_nulls(
-        &self,
-        index: usize,
-        rate: f64,
-        rows: std::ops::Range<u64>,
-        values: ArrayRef,
-    ) -> Result<ArrayRef> {
-        if rate <= 0.0 {
-            return Ok(values);
-        }
-        let valid = NullBuffer::from_iter(
-            rows.map(|row| unit(draw(self.seed, index, row, u64::MAX)) >= rate),
-        );
-        Ok(make_array(
-            values.to_data().into_builder().nulls(Some(valid)).build()?,
-        ))
     }
 }
 

@@ -8,9 +8,10 @@ use arrow::compute::cast;
 use arrow::datatypes::Schema;
 use weir_common::clock::Clock;
 use weir_common::key_group::hash_key;
-use weir_connectors_api::{LookupContext, LookupOptions, OptionReader};
+use weir_connectors_api::{LookupContext, LookupFactory, LookupOptions, OptionReader};
 use weir_dataflow::Result;
 use weir_dataflow::lookup::{LookupFuture, LookupRows, LookupTable};
+use weir_proto::v1;
 
 use super::columns::Generator;
 use super::options::{DatagenOptions, row_bytes};
@@ -27,29 +28,33 @@ struct FakerTable {
     clock: Clock,
 }
 
-pub(crate) fn describe(reader: OptionReader<'_>, schema: &Schema) -> Result<()> {
-    LookupOptions::read(&reader)?;
-    DatagenOptions::read(reader, schema).map(drop)
-}
+impl LookupFactory for super::Factory {
+    fn describe(&self, reader: OptionReader<'_>, schema: &Schema, _: &[usize]) -> Result<()> {
+        LookupOptions::read(&reader)?;
+        DatagenOptions::read(reader, schema).map(drop)
+    }
 
-pub(crate) fn open(
-    reader: OptionReader<'_>,
-    context: &LookupContext,
-) -> Result<(Arc<dyn LookupTable>, LookupOptions)> {
-    let lookup = LookupOptions::read(&reader)?;
-    let options = DatagenOptions::read(reader, &context.schema)?;
-    let seed = format!("{} {}", context.info.job.as_str(), context.info.subtask);
-    let table = FakerTable {
-        generator: Generator {
-            schema: context.schema.clone(),
-            rules: options.columns,
-            seed: hash_key(seed.as_bytes()),
-        },
-        keys: context.keys.clone(),
-        next_row: AtomicU64::new(0),
-        clock: context.clock.clone(),
-    };
-    Ok((Arc::new(table), lookup))
+    fn open(
+        &self,
+        reader: OptionReader<'_>,
+        _: &v1::Source,
+        context: &LookupContext,
+    ) -> Result<(Arc<dyn LookupTable>, LookupOptions)> {
+        let lookup = LookupOptions::read(&reader)?;
+        let options = DatagenOptions::read(reader, &context.schema)?;
+        let seed = format!("{} {}", context.info.job.as_str(), context.info.subtask);
+        let table = FakerTable {
+            generator: Generator {
+                schema: context.schema.clone(),
+                rules: options.columns,
+                seed: hash_key(seed.as_bytes()),
+            },
+            keys: context.keys.clone(),
+            next_row: AtomicU64::new(0),
+            clock: context.clock.clone(),
+        };
+        Ok((Arc::new(table), lookup))
+    }
 }
 
 impl FakerTable {

@@ -8,16 +8,14 @@ mod nested;
 mod options;
 mod source;
 
-use std::sync::Arc;
-
 use arrow::datatypes::{FieldRef, Schema};
 use weir_connectors_api::replay::Replayable;
 use weir_connectors_api::{
-    ConnectorFactory, LookupContext, LookupFactory, LookupOptions, OptionClass, OptionReader,
-    Partitioning, SourceContext, SourceDescription, SourceFactory,
+    ConnectorFactory, LookupFactory, OptionClass, OptionReader, Partitioning, SourceContext,
+    SourceDescription, SourceFactory,
 };
 use weir_dataflow::schema::decode_schema;
-use weir_dataflow::{LookupTable, Result, SourceReader};
+use weir_dataflow::{Result, SourceReader};
 use weir_proto::v1;
 
 use crate::option_classes;
@@ -59,10 +57,7 @@ impl SourceFactory for Factory {
         _: &[u32],
     ) -> Result<SourceDescription> {
         let options = options::DatagenOptions::read(reader, schema)?;
-        Ok(SourceDescription {
-            bounded: options.rows.is_some(),
-            ..SourceDescription::default()
-        })
+        Ok(SourceDescription::inserts(options.rows.is_some()))
     }
 
     fn open(
@@ -91,21 +86,6 @@ impl SourceFactory for Factory {
         } else {
             Replayable::Approximately
         }
-    }
-}
-
-impl LookupFactory for Factory {
-    fn describe(&self, options: OptionReader<'_>, schema: &Schema, _: &[usize]) -> Result<()> {
-        lookup::describe(options, schema)
-    }
-
-    fn open(
-        &self,
-        options: OptionReader<'_>,
-        _: &v1::Source,
-        context: &LookupContext,
-    ) -> Result<(Arc<dyn LookupTable>, LookupOptions)> {
-        lookup::open(options, context)
     }
 }
 

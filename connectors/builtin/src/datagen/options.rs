@@ -107,13 +107,9 @@ pub(super) fn row_bytes<'a>(columns: impl IntoIterator<Item = &'a ColumnRule>) -
 impl DatagenOptions {
     /// `schema` has all columns of the table, also those that a query does not read: a sequence among them ends the source.
     pub fn read(reader: OptionReader<'_>, schema: &Schema) -> Result<Self> {
-        let rows_per_second = reader
-            .integer("rows-per-second", 1..=i64::MAX)?
-            .unwrap_or(10_000)
-            .unsigned_abs();
-        let mut rows = reader
-            .integer("number-of-rows", 0..=i64::MAX)?
-            .map(i64::unsigned_abs);
+        let rate = reader.integer("rows-per-second", 1..=i64::MAX)?;
+        let rows = reader.integer("number-of-rows", 0..=i64::MAX)?;
+        let mut rows = rows.map(i64::unsigned_abs);
         reader.parallelism("scan.parallelism")?;
         let mut columns = Vec::new();
         for field in schema.fields() {
@@ -122,10 +118,7 @@ impl DatagenOptions {
                 true => (fake_rule(&reader, &path, field)?, None),
                 false => column_rule(&reader, &path, field)?,
             };
-            rows = match (rows, sequence_rows) {
-                (Some(rows), Some(sequence)) => Some(rows.min(sequence)),
-                (rows, sequence) => rows.or(sequence),
-            };
+            rows = rows.into_iter().chain(sequence_rows).min();
             let null_rate = null_rate(&reader, &path, field)?;
             columns.push(ColumnRule { rule, null_rate });
         }
@@ -141,7 +134,7 @@ impl DatagenOptions {
             )));
         }
         Ok(Self {
-            rows_per_second,
+            rows_per_second: rate.map_or(10_000, i64::unsigned_abs),
             rows,
             columns,
         })
@@ -184,46 +177,27 @@ fn column_rule(
     field: &FieldRef,
 ) -> Result<(Rule, Option<u64>)> {
     let key = |suffix: &str| format!("{path}.{suffix}");
-    let kind = reader
-        .choice(&key("kind"), &["random", "sequence"])?
-        .unwrap_or("random");
+    let kind = reader.choice(&key("kind"), &["random", "sequence"])?;
     for suffix in ["start", "end", "min", "max", "length", "max-past"] {
         reader.text(&key(suffix));
     }
-    if kind != "sequence" {
+    if kind != Some("sequence") {
         return Ok((random_rule(reader, path, field)?, None));
     }
     reader.required(&key("start"))?;
     reader.required(&key("end"))?;
-    let start = reader
-        .integer(&key("start"), i64::MIN..=i64::MAX)?
-        .unwrap_or_default();
-    let end = reader
-        .integer(&key("end"), start..=i64::MAX)?
-        .unwrap_or_default();
+    let start = reader.integer(&key("start"), i64::MIN..=i64::MAX)?;
+    let start = start.unwrap_or_default();
+    let end = reader.integer(&key("end"), start..=i64::MAX)?;
+    let rows = end.map(|end| end.abs_diff(start).saturating_add(1));
     let logical = logical_type(path, field)?;
-    let numeric = matches!(
-        logical,
-        LogicalType::TinyInt
-            | LogicalType::SmallInt
-            | LogicalType::Int
-            | LogicalType::BigInt
-            | LogicalType::Float
-            | LogicalType::Double
-            | LogicalType::VarChar(_)
-            | LogicalType::Char(_)
-            | LogicalType::Decimal(_, _)
-    );
-    if !numeric {
+    if !field.data_type().is_numeric() && *field.data_type() != DataType::Utf8 {
         return Err(Error::Config(format!(
             "datagen: column '{}' of type {logical} can't be a sequence",
             field.name()
         )));
     }
-    Ok((
-        Rule::Sequence { start },
-        Some(end.abs_diff(start).saturating_add(1)),
-    ))
+    Ok((Rule::Sequence { start }, rows))
 }
 
 fn random_rule(reader: &OptionReader<'_>, path: &str, field: &FieldRef) -> Result<Rule> {
@@ -302,7 +276,7 @@ fn length(reader: &OptionReader<'_>, path: &str, n: u32, is_fixed: bool) -> Resu
     let least = if is_fixed { most } else { 0 };
     let length = reader.integer(&format!("{path}.length"), least..=most)?;
     let key = format!("{path}.var-len");
-    let varies = reader.boolean(&key)?.unwrap_or(false);
+    let varies = reader.flag(&key)?;
     if varies && is_fixed {
         return Err(reader.invalid(&key, "true", "false: the type has a fixed length"));
     }

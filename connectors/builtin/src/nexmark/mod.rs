@@ -50,10 +50,7 @@ impl SourceFactory for Factory {
     ) -> Result<SourceDescription> {
         let options = NexmarkOptions::read(options)?;
         Plan::new(schema)?;
-        Ok(SourceDescription {
-            bounded: options.events.is_some(),
-            ..SourceDescription::default()
-        })
+        Ok(SourceDescription::inserts(options.events.is_some()))
     }
 
     fn open(

@@ -36,7 +36,7 @@ fn read(options: OptionReader<'_>) -> Result<SavepointOptions> {
     let read = SavepointOptions {
         path,
         operator: options.required("operator")?.to_owned(),
-        table: options.text("table").map(str::to_owned),
+        table: options.owned("table"),
     };
     options.finish()?;
     Ok(read)
@@ -79,10 +79,7 @@ impl SourceFactory for Factory {
     ) -> Result<SourceDescription> {
         read(options)?;
         check_metadata("savepoint", schema, &[])?;
-        Ok(SourceDescription {
-            bounded: true,
-            ..SourceDescription::default()
-        })
+        Ok(SourceDescription::inserts(true))
     }
 
     fn open(

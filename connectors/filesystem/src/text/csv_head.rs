@@ -43,7 +43,7 @@ impl CsvHead {
             quote: quote.map(char::from),
             escape: escape.map(char::from),
             has_header: format.has_header(),
-            allows_comments: options.boolean("csv.allow-comments")? == Some(true),
+            allows_comments: options.flag("csv.allow-comments")?,
         })
     }
 

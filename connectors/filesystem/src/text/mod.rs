@@ -406,8 +406,9 @@ impl Head {
         let is_whole = start.len() <= HEAD_BYTES;
         let head = &start[..start.len().min(HEAD_BYTES)];
         let syntax = &options.syntax;
-        if !matches!(syntax, Syntax::Bytes) {
-            refuse_binary(head)?;
+        let signature = SIGNATURES.iter().find(|(start, _)| head.starts_with(start));
+        if let Some((_, what)) = signature.filter(|_| options.is_text()) {
+            return Err(format!("the file is not text but {what}"));
         }
         let encoding = match syntax {
             Syntax::Bytes | Syntax::EncodedLines => UTF_8,
@@ -455,12 +456,5 @@ impl Head {
         let records = frames.ranges.iter().map(|range| framer.bytes(*range));
         let records = records.map(|record| std::str::from_utf8(record).unwrap_or_default());
         csv.check(&records.collect::<Vec<_>>(), self.is_whole, columns)
-    }
-}
-
-fn refuse_binary(head: &[u8]) -> Result<(), String> {
-    match SIGNATURES.iter().find(|(start, _)| head.starts_with(start)) {
-        Some((_, what)) => Err(format!("the file is not text but {what}")),
-        None => Ok(()),
     }
 }

@@ -64,12 +64,19 @@ fn declared_field(field: &FieldRef, types: &Types, id: Id) -> FieldRef {
         (DataType::List(element), Type::Array(items)) => {
             DataType::List(declared_field(element, types, *items))
         }
-        (DataType::Map(entries, sorted), Type::Map(values)) => {
-            let entry = |field: &FieldRef| match field.name().as_str() {
+        (DataType::Map(entries, sorted), Type::Map(values))
+            if let DataType::Struct(pair) = entries.data_type() =>
+        {
+            let pair = pair.iter().map(|field| match field.name().as_str() {
                 "value" => declared_field(field, types, *values),
                 _ => Arc::clone(field),
-            };
-            DataType::Map(retyped(entries, &entry, DataType::clone), *sorted)
+            });
+            let entries = Field::new_struct(
+                entries.name(),
+                Fields::from_iter(pair),
+                entries.is_nullable(),
+            );
+            DataType::Map(Arc::new(entries), *sorted)
         }
         // A plain number is taken to be in the schema's unit.
         (column, Type::Scalar(scalar, logical)) => scalar_type(
@@ -113,11 +120,11 @@ pub(crate) fn file_schema(table: &SchemaRef, mapping: TimestampMapping) -> Schem
         (AVRO_NAME_METADATA_KEY.to_owned(), name.to_owned()),
         (AVRO_NAMESPACE_METADATA_KEY.to_owned(), namespace.to_owned()),
     ];
-    let mut fields = widened(table.fields());
-    if mapping == TimestampMapping::Legacy {
-        fields = fields.iter().map(as_instants).collect();
-    }
-    Arc::new(Schema::new_with_metadata(fields, metadata))
+    let fields = table.fields().iter().map(|field| stored(field, mapping));
+    Arc::new(Schema::new_with_metadata(
+        Fields::from_iter(fields),
+        metadata,
+    ))
 }
 
 /// Rows in a schema in which the library takes them.
@@ -126,37 +133,18 @@ pub(crate) fn encodable(rows: &RecordBatch, schema: &SchemaRef) -> Result<Record
         .map_err(|misfit| Error::Data(format!("cannot write a row in Avro: {misfit}")))
 }
 
-/// Avro's smallest whole number is the int.
-fn widened(fields: &Fields) -> Fields {
-    fields.iter().map(widened_field).collect()
-}
-
-fn widened_field(field: &FieldRef) -> FieldRef {
-    retyped(field, &widened_field, |of| match of {
-        DataType::Int8 | DataType::Int16 => DataType::Int32,
-        other => other.clone(),
-    })
-}
-
-/// TIMESTAMP as an instant in UTC.
-fn as_instants(field: &FieldRef) -> FieldRef {
-    retyped(field, &as_instants, |of| match of {
-        DataType::Timestamp(unit, None) => DataType::Timestamp(*unit, Some("+00:00".into())),
-        other => other.clone(),
-    })
-}
-
-/// The field with another type: `scalar` of it, or `below` of what it is made of.
-fn retyped(
-    field: &FieldRef,
-    below: &dyn Fn(&FieldRef) -> FieldRef,
-    scalar: impl Fn(&DataType) -> DataType,
-) -> FieldRef {
+/// Avro's smallest whole number is the int, and the legacy mapping has TIMESTAMP as an instant in UTC.
+fn stored(field: &FieldRef, mapping: TimestampMapping) -> FieldRef {
+    let below = |field: &FieldRef| stored(field, mapping);
     let of = match field.data_type() {
         DataType::List(element) => DataType::List(below(element)),
         DataType::Map(entries, sorted) => DataType::Map(below(entries), *sorted),
         DataType::Struct(fields) => DataType::Struct(fields.iter().map(below).collect()),
-        other => scalar(other),
+        DataType::Int8 | DataType::Int16 => DataType::Int32,
+        DataType::Timestamp(unit, None) if mapping == TimestampMapping::Legacy => {
+            DataType::Timestamp(*unit, Some("+00:00".into()))
+        }
+        other => other.clone(),
     };
     Arc::new(Field::new(field.name(), of, field.is_nullable()))
 }

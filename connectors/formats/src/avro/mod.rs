@@ -18,7 +18,7 @@ pub(super) use decode::AvroDecoder;
 pub(super) use encode::AvroEncoder;
 pub(crate) use encode::{encodable, file_schema};
 pub(crate) use names::spelled_out;
-pub(super) use schema::projected;
+pub(super) use schema::{of_table, projected};
 use weir_connectors_api::OptionReader;
 use weir_dataflow::{Error, Result};
 
@@ -86,15 +86,6 @@ impl AvroOptions {
             tolerance: Tolerance::read(options, prefix)?,
             mapping: TimestampMapping::read(options, prefix)?,
         })
-    }
-
-    /// Of records that stand alone.
-    pub(super) fn plain(mapping: TimestampMapping) -> Self {
-        Self {
-            codec: None,
-            tolerance: Tolerance::default(),
-            mapping,
-        }
     }
 
     /// The Avro schema of a table as JSON.

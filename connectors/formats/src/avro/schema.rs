@@ -15,14 +15,9 @@ pub(super) const RECORD: &str = "org.apache.flink.avro.generated.record";
 ///
 /// # Errors
 /// For types that Avro, or the mapping of timestamps, has none for; the column is named.
-pub(super) fn of_table(schema: &Schema, mapping: TimestampMapping) -> Result<String> {
+pub(crate) fn of_table(schema: &Schema, mapping: TimestampMapping) -> Result<String> {
     let fields = logical(schema.fields())?;
-    match (Derive { mapping }).record(RECORD, &fields) {
-        Ok(record) => Ok(record.to_string()),
-        Err(Refused { path, reason }) => Err(Error::Config(format!(
-            "format 'avro' does not support column '{path}': {reason}"
-        ))),
-    }
+    Ok(mapping.record(RECORD, "", &fields)?.to_string())
 }
 
 /// The part of a record's schema that these columns are, in their order.
@@ -54,22 +49,20 @@ fn logical(fields: &Fields) -> Result<Vec<(String, LogicalField)>> {
     fields.iter().map(|field| logical(field)).collect()
 }
 
-struct Refused {
-    path: String,
-    reason: String,
+fn refused(path: &str, reason: impl std::fmt::Display) -> Error {
+    let column = path.strip_prefix('.').unwrap_or(path);
+    Error::Config(format!(
+        "format 'avro' does not support column '{column}': {reason}"
+    ))
 }
 
-struct Derive {
-    mapping: TimestampMapping,
-}
-
-impl Derive {
-    fn record(&self, name: &str, fields: &[(String, LogicalField)]) -> Result<Value, Refused> {
+/// `path` leads to the column, with a dot before each name.
+impl TimestampMapping {
+    fn record(self, name: &str, path: &str, fields: &[(String, LogicalField)]) -> Result<Value> {
         let mut members = Vec::with_capacity(fields.len());
         for (field_name, field) in fields {
-            let schema = self
-                .field(&format!("{name}_{field_name}"), field)
-                .map_err(|refused| refused.below(field_name))?;
+            let path = format!("{path}.{field_name}");
+            let schema = self.field(&format!("{name}_{field_name}"), &path, field)?;
             members.push(if field.nullable {
                 json!({"name": field_name, "type": schema, "default": null})
             } else {
@@ -80,8 +73,8 @@ impl Derive {
     }
 
     /// `name`: of the record that the type holds, if it is a ROW.
-    fn field(&self, name: &str, field: &LogicalField) -> Result<Value, Refused> {
-        let schema = self.bare(name, &field.logical_type)?;
+    fn field(self, name: &str, path: &str, field: &LogicalField) -> Result<Value> {
+        let schema = self.bare(name, path, &field.logical_type)?;
         Ok(if field.nullable && schema != json!("null") {
             json!(["null", schema])
         } else {
@@ -89,7 +82,7 @@ impl Derive {
         })
     }
 
-    fn bare(&self, name: &str, of: &LogicalType) -> Result<Value, Refused> {
+    fn bare(self, name: &str, path: &str, of: &LogicalType) -> Result<Value> {
         Ok(match of {
             LogicalType::Null => json!("null"),
             LogicalType::Boolean => json!("boolean"),
@@ -101,85 +94,63 @@ impl Derive {
             LogicalType::Binary(_) | LogicalType::VarBinary(_) => json!("bytes"),
             LogicalType::Date => json!({"type": "int", "logicalType": "date"}),
             LogicalType::Time(0..=3) => json!({"type": "int", "logicalType": "time-millis"}),
-            LogicalType::Timestamp(precision) => self.timestamp(*precision, true)?,
-            LogicalType::TimestampLtz(precision) => self.timestamp(*precision, false)?,
+            LogicalType::Timestamp(precision) => self.timestamp(path, *precision, true)?,
+            LogicalType::TimestampLtz(precision) => self.timestamp(path, *precision, false)?,
             LogicalType::Decimal(precision, scale) => {
                 json!({"type": "bytes", "logicalType": "decimal", "precision": precision, "scale": scale})
             }
             LogicalType::Array(element) => {
-                json!({"type": "array", "items": self.field(name, element)?})
+                json!({"type": "array", "items": self.field(name, path, element)?})
             }
             LogicalType::Map(key, value) => {
-                text_keys(key)?;
-                json!({"type": "map", "values": self.field(name, value)?})
+                text_keys(path, key)?;
+                json!({"type": "map", "values": self.field(name, path, value)?})
             }
             LogicalType::Multiset(element) => {
-                text_keys(element)?;
+                text_keys(path, element)?;
                 json!({"type": "map", "values": "int"})
             }
-            LogicalType::Row(fields) => self.record(name, fields)?,
+            LogicalType::Row(fields) => self.record(name, path, fields)?,
             LogicalType::Time(_)
             | LogicalType::IntervalYearMonth
             | LogicalType::IntervalDayTime
             | LogicalType::Variant => {
-                return Err(Refused::of(format!("Avro has no type for {of}")));
+                return Err(refused(path, format!("Avro has no type for {of}")));
             }
         })
     }
 
-    fn timestamp(&self, precision: u8, is_local: bool) -> Result<Value, Refused> {
-        let prefix = match (self.mapping, is_local) {
-            (TimestampMapping::Legacy, false) => {
-                return Err(Refused::of(
-                    "TIMESTAMP_LTZ needs 'avro.timestamp_mapping.legacy' = 'false'".to_owned(),
-                ));
-            }
-            (TimestampMapping::Legacy, true) | (TimestampMapping::Correct, false) => "timestamp",
-            (TimestampMapping::Correct, true) => "local-timestamp",
-        };
-        let unit = match (self.mapping, precision) {
-            (_, 0..=3) => "millis",
-            (TimestampMapping::Correct, 4..=6) => "micros",
-            (TimestampMapping::Legacy, _) => {
-                return Err(Refused::of(format!(
-                    "precision {precision} exceeds the maximum of 3; set \
-                     'avro.timestamp_mapping.legacy' = 'false' to allow up to 6"
-                )));
-            }
-            (TimestampMapping::Correct, _) => {
-                return Err(Refused::of(format!(
-                    "precision {precision} exceeds the maximum of 6 for Avro"
-                )));
-            }
-        };
-        Ok(json!({"type": "long", "logicalType": format!("{prefix}-{unit}")}))
-    }
-}
-
-fn text_keys(key: &LogicalField) -> Result<(), Refused> {
-    match key.logical_type {
-        LogicalType::Char(_) | LogicalType::VarChar(_) => Ok(()),
-        _ => Err(Refused::of(format!(
-            "Avro map keys must be strings, not {}",
-            key.logical_type
-        ))),
-    }
-}
-
-impl Refused {
-    fn of(reason: String) -> Self {
-        Self {
-            path: String::new(),
-            reason,
-        }
-    }
-
-    fn below(mut self, name: &str) -> Self {
-        self.path = if self.path.is_empty() {
-            name.to_owned()
+    fn timestamp(self, path: &str, precision: u8, is_local: bool) -> Result<Value> {
+        let prefix = if self == Self::Correct && is_local {
+            "local-"
         } else {
-            format!("{name}.{}", self.path)
+            ""
         };
-        self
+        let of = |unit| json!({"type": "long", "logicalType": format!("{prefix}timestamp-{unit}")});
+        let reason = match (self, precision) {
+            (Self::Legacy, _) if !is_local => {
+                "TIMESTAMP_LTZ needs 'avro.timestamp_mapping.legacy' = 'false'".to_owned()
+            }
+            (_, 0..=3) => return Ok(of("millis")),
+            (Self::Correct, 4..=6) => return Ok(of("micros")),
+            (Self::Correct, _) => {
+                format!("precision {precision} exceeds the maximum of 6 for Avro")
+            }
+            (Self::Legacy, _) => format!(
+                "precision {precision} exceeds the maximum of 3; set \
+                 'avro.timestamp_mapping.legacy' = 'false' to allow up to 6"
+            ),
+        };
+        Err(refused(path, reason))
+    }
+}
+
+fn text_keys(path: &str, key: &LogicalField) -> Result<()> {
+    match &key.logical_type {
+        LogicalType::Char(_) | LogicalType::VarChar(_) => Ok(()),
+        other => Err(refused(
+            path,
+            format!("Avro map keys must be strings, not {other}"),
+        )),
     }
 }

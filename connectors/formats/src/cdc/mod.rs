@@ -53,8 +53,8 @@ impl CdcOptions {
         options: &OptionReader<'_>,
         prefix: &str,
     ) -> Result<Self> {
-        let schema_include = dialect.has_schema_include
-            && options.boolean(&format!("{prefix}schema-include"))? == Some(true);
+        let schema_include =
+            dialect.has_schema_include && options.flag(&format!("{prefix}schema-include"))?;
         Ok(Self {
             dialect,
             json: JsonOptions::read_common(options, prefix)?,

@@ -85,7 +85,7 @@ impl OldRowCheck {
         };
         let whole_rows = if names.iter().any(|name| read.index_of(name).is_err()) {
             // The format need not support the type of a column that is not read.
-            let Ok(whole_rows) = decoder(&cells::nullable(table)) else {
+            let Ok(whole_rows) = decoder(&crate::nullable(table)) else {
                 return Ok(rows);
             };
             Some(whole_rows)

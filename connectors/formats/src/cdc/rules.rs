@@ -22,7 +22,7 @@ pub(crate) struct ChangeRules {
 impl ChangeRules {
     pub(crate) fn read(options: &OptionReader<'_>, prefix: &str) -> Result<Self> {
         let key = format!("{prefix}ignore-truncations");
-        let is_on = options.boolean(&key)? == Some(true);
+        let is_on = options.flag(&key)?;
         Ok(Self {
             truncation_option: (!is_on).then_some(key),
             ..Self::default()

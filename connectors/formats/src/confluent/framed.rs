@@ -54,9 +54,7 @@ impl FramedOptions {
     pub(crate) fn protobuf(options: &OptionReader<'_>, prefix: &str) -> Result<Self> {
         let body = Body::Protobuf {
             conversion: Conversion::read(options, prefix)?,
-            message_name: options
-                .text(&format!("{prefix}message-name"))
-                .map(str::to_owned),
+            message_name: options.owned(&format!("{prefix}message-name")),
         };
         Self::read(options, prefix, body)
     }

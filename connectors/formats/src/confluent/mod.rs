@@ -14,7 +14,7 @@ pub(super) use registry::ConfluentClient;
 use weir_connectors_api::{OptionReader, SecretOption};
 use weir_dataflow::Result;
 
-use super::avro::{AvroOptions, TimestampMapping, projected, spelled_out};
+use super::avro::{TimestampMapping, of_table, projected, spelled_out};
 use super::cdc::{ChangeRules, DEBEZIUM, debezium_decoder, debezium_encoder};
 use super::schema_registry::{Registry, RegistryDecoder, RegistryEncoder, Service, WriterSchema};
 use super::{Decoder, Encoder};
@@ -97,10 +97,6 @@ impl ConfluentOptions {
         &self.registry
     }
 
-    fn derived(&self, columns: &SchemaRef) -> Result<String> {
-        AvroOptions::plain(self.mapping).schema_of(columns)
-    }
-
     fn registry_decoder(&self, read: &SchemaRef) -> Result<RegistryDecoder> {
         let reader = match &self.schema {
             // A column may be of a type that another one defines, which is not read.
@@ -108,7 +104,7 @@ impl ConfluentOptions {
                 let spelled = spelled_out(&given.record).ok().flatten();
                 projected(spelled.as_deref().unwrap_or(&given.record), read)?
             }
-            None => self.derived(read)?,
+            None => of_table(read, self.mapping)?,
         };
         let registry = &self.registry;
         Ok(RegistryDecoder::new(registry, read, reader, CACHE_SIZE))
@@ -122,7 +118,7 @@ impl ConfluentOptions {
         let writer = match &self.schema {
             Some(given) if given.is_union => given.text.clone(),
             Some(given) => projected(&given.record, schema)?,
-            None => self.derived(schema)?,
+            None => of_table(schema, self.mapping)?,
         };
         let encoder = RegistryEncoder::new(&self.registry, schema, vec![writer])?;
         Ok(Box::new(encoder))
@@ -158,7 +154,7 @@ impl ConfluentOptions {
                 return self.encoder(envelope);
             }
             // A subject that Flink has written to holds the nullable form, with which the plain record is not backward compatible.
-            let record = self.derived(envelope)?;
+            let record = of_table(envelope, self.mapping)?;
             let nullable = format!(r#"["null",{record}]"#);
             let encoder = RegistryEncoder::new(&self.registry, envelope, vec![record, nullable])?;
             Ok(Box::new(encoder))

@@ -30,7 +30,8 @@ const SCHEMA_NOT_FOUND: u32 = 40403;
 #[derive(Clone)]
 enum Login {
     Nobody,
-    User { name: String, password: String },
+    /// With the password.
+    User(String, String),
     Token(String),
 }
 
@@ -124,14 +125,13 @@ impl ConfluentClient {
             login: read_login(options, prefix)?,
             stores: KeyStores::read(options, prefix)?,
             subject: options
-                .text(&given_key(options, prefix, "subject"))
-                .map(str::to_owned)
+                .owned(&given_key(options, prefix, "subject"))
                 .or_else(|| subject_of_topic(options, prefix)),
             registers: options
                 .boolean(&format!("{prefix}auto.register.schemas"))?
                 .unwrap_or(true),
             uses_latest: language != Language::Avro
-                && options.boolean(&format!("{prefix}use.latest.version"))? == Some(true),
+                && options.flag(&format!("{prefix}use.latest.version"))?,
             derives_schema: options.text(&format!("{prefix}schema")).is_none(),
             language,
             client: OnceLock::new(),
@@ -302,7 +302,7 @@ impl ConfluentClient {
         };
         let request = match &self.login {
             Login::Nobody => request,
-            Login::User { name, password } => request.basic_auth(name, Some(password)),
+            Login::User(name, password) => request.basic_auth(name, Some(password)),
             Login::Token(token) => request.bearer_auth(token),
         };
         let shown = redact_url(base.as_str(), |_, _| true);
@@ -378,19 +378,15 @@ fn read_login(options: &OptionReader<'_>, prefix: &str) -> Result<Login> {
     let user = options.text(&key("basic-auth.user-info"));
     let token = options.text(&key("bearer-auth.token"));
     match (options.text(&user_source), options.text(&token_source)) {
-        (None | Some("USER_INFO"), None) if user.is_some() => {
-            let user = user.unwrap_or_default();
+        (None | Some("USER_INFO"), None) if let Some(user) = user => {
             let (name, password) = user.split_once(':').ok_or_else(|| {
                 let key = key("basic-auth.user-info");
                 Error::Config(format!("option '{key}': expected 'name:password'"))
             })?;
-            Ok(Login::User {
-                name: name.to_owned(),
-                password: password.to_owned(),
-            })
+            Ok(Login::User(name.to_owned(), password.to_owned()))
         }
-        (None, None | Some("STATIC_TOKEN")) if token.is_some() => {
-            Ok(Login::Token(token.unwrap_or_default().to_owned()))
+        (None, None | Some("STATIC_TOKEN")) if let Some(token) = token => {
+            Ok(Login::Token(token.to_owned()))
         }
         (None, None) => Ok(Login::Nobody),
         (Some(source), _) => Err(options.invalid(

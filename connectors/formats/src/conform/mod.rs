@@ -11,8 +11,8 @@ use std::fmt;
 use std::sync::Arc;
 
 use arrow::array::{
-    Array, ArrayRef, AsArray, BooleanArray, ListArray, MapArray, RecordBatch, RecordBatchOptions,
-    StructArray, UnionArray, new_null_array,
+    Array, ArrayRef, AsArray, BooleanArray, ListArray, MapArray, RecordBatch, StructArray,
+    UnionArray, new_null_array,
 };
 use arrow::buffer::NullBuffer;
 use arrow::compute::{cast, interleave, nullif};
@@ -55,10 +55,8 @@ impl Rules {
 
 impl From<Purpose> for Rules {
     fn from(purpose: Purpose) -> Self {
-        Self {
-            purpose,
-            tolerance: Tolerance::default(),
-        }
+        let tolerance = Tolerance::default();
+        Self { purpose, tolerance }
     }
 }
 
@@ -123,7 +121,7 @@ impl From<ArrowError> for Misfit {
     }
 }
 
-fn type_name(field: &Field) -> String {
+pub(crate) fn type_name(field: &Field) -> String {
     let logical = LogicalType::from_field(field);
     logical.map_or_else(|| field.data_type().to_string(), |of| of.to_string())
 }
@@ -140,8 +138,7 @@ pub fn batch(
 ) -> Result<RecordBatch, Misfit> {
     let (rules, members): (Rules, _) = (rules.into(), StructArray::from(rows.clone()));
     let columns = rules.members(&members, wanted.fields())?;
-    let options = RecordBatchOptions::new().with_row_count(Some(rows.num_rows()));
-    RecordBatch::try_new_with_options(Arc::clone(wanted), columns, &options).map_err(Misfit::from)
+    Ok(crate::batch_of(wanted, columns, rows.num_rows())?)
 }
 
 /// The values with the type of `wanted`.

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
-use arrow::compute::{CastOptions, cast_with_options};
+use arrow::compute::cast_with_options;
 use arrow::datatypes::{DataType, FieldRef, Fields, Schema, SchemaRef, TimeUnit};
 use parquet::arrow::arrow_reader::{ArrowReaderMetadata, ArrowReaderOptions};
 use parquet::basic::Type as PhysicalType;
@@ -15,23 +15,21 @@ use parquet::file::reader::{FileReader, SerializedFileReader};
 use parquet::schema::types::SchemaDescriptor;
 use weir_common::limits::BATCH_ROWS;
 
+use crate::conform::Rules;
 use crate::conform::{Misfit, find};
 use crate::parse::out_of_range;
 
-/// The metadata with which each 96-bit timestamp is read in the unit of its column.
-pub(super) fn in_column_units(
-    metadata: ArrowReaderMetadata,
-    read: &SchemaRef,
-) -> Result<ArrowReaderMetadata> {
-    Ok(in_units(metadata, read, |unit| unit)?.0)
-}
-
-/// Like [`in_column_units`], but keeps finer digits as far as the range of the values allows, so that their loss can be noticed.
-pub(super) fn in_finest_units(
+/// The metadata with which each 96-bit timestamp is read in the unit of its column. Lossless `rules` keep finer digits as far as the
+/// range of the values allows, so that their loss can be noticed.
+pub(super) fn with_units(
     file: &File,
     metadata: ArrowReaderMetadata,
     read: &SchemaRef,
+    rules: Rules,
 ) -> Result<ArrowReaderMetadata> {
+    if !rules.is_lossless() {
+        return Ok(in_units(metadata, read, |unit| unit)?.0);
+    }
     let (finest, leaves) = in_units(metadata.clone(), read, |_| TimeUnit::Nanosecond)?;
     if fit_nanoseconds(file, leaves.iter().map(|(leaf, _)| *leaf))? {
         return Ok(finest);
@@ -52,12 +50,8 @@ pub(super) fn without_overflow(
 
 /// Refuses rows that were read [`without_overflow`] if they have wrapped around in `stored`.
 pub(super) fn check_range(rows: &RecordBatch, stored: &Schema) -> std::result::Result<(), Misfit> {
-    let options = CastOptions {
-        safe: false,
-        ..Default::default()
-    };
     for (column, field) in rows.columns().iter().zip(stored.fields()) {
-        cast_with_options(column, field.data_type(), &options).map_err(|_| {
+        cast_with_options(column, field.data_type(), &crate::STRICT).map_err(|_| {
             Misfit::new(out_of_range("TIMESTAMP(9)", TimeUnit::Nanosecond)).in_field(field.name())
         })?;
     }
@@ -159,10 +153,8 @@ impl Leaves<'_> {
     }
 }
 
-fn fit_nanoseconds(file: &File, leaves: impl Iterator<Item = usize>) -> Result<bool> {
-    let mut fit = leaves.map(|leaf| fits_nanoseconds(file, leaf));
-    fit.find(|fits| !matches!(fits, Ok(true)))
-        .unwrap_or(Ok(true))
+fn fit_nanoseconds(file: &File, mut leaves: impl Iterator<Item = usize>) -> Result<bool> {
+    leaves.try_fold(true, |fit, leaf| Ok(fit && fits_nanoseconds(file, leaf)?))
 }
 
 fn fits_nanoseconds(file: &File, leaf: usize) -> Result<bool> {

@@ -53,11 +53,8 @@ impl Drop for Pages {
 #[derive(Debug)]
 enum Page {
     Resident(Bytes),
-    Spilled {
-        file: Arc<File>,
-        offset: u64,
-        length: usize,
-    },
+    /// With its offset and length.
+    Spilled(Arc<File>, u64, usize),
 }
 
 impl PageStoreFactory for PageSpill {
@@ -76,11 +73,9 @@ impl PageStore for PageSpill {
         }
         // If the temporary directory is full or read-only, the page stays in memory.
         let page = match pages.file.clone() {
-            Some(file) if file.write_all_at(&value, offset).is_ok() => Page::Spilled {
-                file,
-                offset,
-                length,
-            },
+            Some(file) if file.write_all_at(&value, offset).is_ok() => {
+                Page::Spilled(file, offset, length)
+            }
             _ => Page::Resident(value),
         };
         let key = PageKey::new(pages.next_key);
@@ -97,11 +92,7 @@ impl PageStore for PageSpill {
         }
         match page {
             Some(Page::Resident(value)) => Ok(value),
-            Some(Page::Spilled {
-                file,
-                offset,
-                length,
-            }) => {
+            Some(Page::Spilled(file, offset, length)) => {
                 let mut value = vec![0; length];
                 file.read_exact_at(&mut value, offset)?;
                 Ok(value.into())

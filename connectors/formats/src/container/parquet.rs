@@ -13,10 +13,11 @@ use parquet::basic::{BrotliLevel, Compression, GzipLevel, ZstdLevel};
 use parquet::file::properties::{WriterProperties, WriterVersion};
 use weir_common::limits::BATCH_ROWS;
 use weir_connectors_api::OptionReader;
+use weir_connectors_api::options::quoted;
 use weir_dataflow::types::{LogicalField, LogicalType};
 use weir_dataflow::{Error, Result};
 
-use super::parquet_reader::{FlinkZone, Reader, Selection, with_units};
+use super::parquet_reader::{FlinkZone, Reader, Selection, text};
 use super::parquet_writer::ParquetWriter;
 use super::{Rows, row_count, until_error};
 use crate::conform::{self, Purpose, Rules};
@@ -73,11 +74,10 @@ impl ParquetFiles {
     }
 
     pub(super) fn open(&self, file: File, read: &SchemaRef, skip: u64) -> Result<Rows, String> {
-        let metadata =
-            ArrowReaderMetadata::load(&file, Default::default()).and_then(row_count::corrected);
-        let metadata = metadata.map_err(|error| error.to_string())?;
+        let metadata = ArrowReaderMetadata::load(&file, Default::default());
+        let metadata = metadata.and_then(row_count::corrected).map_err(text)?;
         refuse_lzo(&metadata)?;
-        let metadata = with_units(&file, metadata, read, self.rules)?;
+        let metadata = super::int96::with_units(&file, metadata, read, self.rules).map_err(text)?;
         let mut roots = roots(metadata.schema(), read)?;
         roots.sort_unstable();
         roots.dedup();
@@ -188,11 +188,9 @@ fn compression(options: &OptionReader<'_>, key: &str) -> Result<Compression> {
         Some("LZ4") => Compression::LZ4,
         Some("BROTLI") => Compression::BROTLI(BrotliLevel::default()),
         Some(other) => {
+            let supported = quoted(CODECS.iter().copied().filter(|codec| *codec != other));
             return Err(Error::Config(format!(
-                "option '{key}' = '{other}' is not supported yet; supported values: {}",
-                weir_connectors_api::options::quoted(
-                    CODECS.iter().copied().filter(|codec| *codec != other)
-                )
+                "option '{key}' = '{other}' is not supported yet; supported values: {supported}"
             )));
         }
     })
@@ -201,12 +199,10 @@ fn compression(options: &OptionReader<'_>, key: &str) -> Result<Compression> {
 fn refuse_lzo(metadata: &ArrowReaderMetadata) -> Result<(), String> {
     let groups = metadata.metadata().row_groups().iter();
     let mut chunks = groups.flat_map(|group| group.columns());
-    match chunks.any(|chunk| chunk.compression() == Compression::LZO) {
-        true => {
-            Err("LZO compression is not supported; write the file with another codec".to_owned())
-        }
-        false => Ok(()),
-    }
+    let reason = "LZO compression is not supported; write the file with another codec";
+    chunks
+        .all(|chunk| chunk.compression() != Compression::LZO)
+        .ok_or_else(|| reason.to_owned())
 }
 
 /// The indexes of the file's columns that are read.

@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use arrow::array::{RecordBatch, UInt32Array};
-use arrow::compute::{CastOptions, cast_with_options, take_record_batch};
+use arrow::compute::{cast_with_options, take_record_batch};
 use arrow::datatypes::SchemaRef;
 use arrow::error::ArrowError;
 use chrono::{Local, Utc};
@@ -52,22 +52,8 @@ pub(super) struct Reader {
     with_strings: Option<SchemaRef>,
 }
 
-fn text(error: impl ToString) -> String {
+pub(super) fn text(error: impl ToString) -> String {
     error.to_string()
-}
-
-/// Chooses the units of 96-bit timestamps.
-pub(super) fn with_units(
-    file: &File,
-    metadata: ArrowReaderMetadata,
-    read: &SchemaRef,
-    rules: Rules,
-) -> Result<ArrowReaderMetadata, String> {
-    if rules.is_lossless() {
-        int96::in_finest_units(file, metadata, read).map_err(text)
-    } else {
-        int96::in_column_units(metadata, read).map_err(text)
-    }
 }
 
 impl Selection {
@@ -151,7 +137,8 @@ impl Reader {
     fn read_strings_as_bytes(&mut self) -> Result<(), String> {
         let selection = &self.selection;
         let metadata = without_strings(&selection.metadata).map_err(text)?;
-        let metadata = with_units(&selection.file, metadata, &selection.read, selection.rules)?;
+        let (file, read) = (&selection.file, &selection.read);
+        let metadata = int96::with_units(file, metadata, read, selection.rules).map_err(text)?;
         self.batches = selection.batches(metadata.clone(), self.offset)?;
         self.coarse = selection.coarse_batches(metadata, self.offset)?;
         let schema = selection.metadata.schema().project(&selection.roots);
@@ -170,13 +157,9 @@ fn rows_in(rows: &RecordBatch, range: Range<usize>) -> Result<RecordBatch, Arrow
 }
 
 fn with_strings(rows: &RecordBatch, schema: &SchemaRef) -> Result<RecordBatch, String> {
-    let options = CastOptions {
-        safe: false,
-        ..Default::default()
-    };
     let columns = rows.columns().iter().zip(schema.fields());
     let columns = columns.map(|(column, field)| {
-        cast_with_options(column, field.data_type(), &options).map_err(|_: ArrowError| {
+        cast_with_options(column, field.data_type(), &crate::STRICT).map_err(|_: ArrowError| {
             format!("field '{}': a string is not valid UTF-8", field.name())
         })
     });

@@ -114,15 +114,11 @@ impl ParquetWriter {
     }
 
     pub fn bytes(&self) -> u64 {
-        let held = self
-            .beginning
-            .as_ref()
-            .map_or(0, |beginning| beginning.bytes);
-        let encoded = self
-            .rows
-            .as_ref()
-            .map_or(0, |rows| rows.bytes_written() + rows.in_progress_size());
-        (held + encoded) as u64
+        match (&self.beginning, &self.rows) {
+            (Some(beginning), _) => beginning.bytes as u64,
+            (_, Some(rows)) => (rows.bytes_written() + rows.in_progress_size()) as u64,
+            _ => 0,
+        }
     }
 
     /// Writes the footer and returns it.

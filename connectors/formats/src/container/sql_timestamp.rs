@@ -1,9 +1,7 @@
 //! Timestamps as Flink stores them in Parquet with `'parquet.utc-timezone' = 'false'`. It converts them through `java.sql.Timestamp`, which
 //! uses the machine's time zone, and the Julian calendar before October 1582.
 
-use arrow::array::{
-    Array, ArrayData, ArrayRef, AsArray, RecordBatch, RecordBatchOptions, make_array,
-};
+use arrow::array::{Array, ArrayData, ArrayRef, AsArray, RecordBatch, make_array};
 use arrow::datatypes::{DataType, Int64Type};
 use arrow::error::ArrowError;
 use chrono::{DateTime, TimeZone};
@@ -72,8 +70,7 @@ fn shift(rows: &RecordBatch, by: &impl Fn(i64) -> i64) -> Result<RecordBatch, Ar
     let columns = rows.columns().iter();
     let columns = columns.map(|column| shift_data(column.to_data(), by).map(make_array));
     let columns: Vec<ArrayRef> = columns.collect::<Result<_, _>>()?;
-    let options = RecordBatchOptions::new().with_row_count(Some(rows.num_rows()));
-    RecordBatch::try_new_with_options(rows.schema(), columns, &options)
+    crate::batch_of(rows.schema_ref(), columns, rows.num_rows())
 }
 
 fn shift_data(data: ArrayData, by: &impl Fn(i64) -> i64) -> Result<ArrayData, ArrowError> {

@@ -172,33 +172,29 @@ fn append(
             column.name()
         )));
     };
+    let first = nulled.fields.len();
     let appended = match &mut column.values {
         Values::List(offsets, element) => {
-            let first = nulled.fields.len();
             let appended = elements(text, options)
                 .try_for_each(|text| append(element, Some(text), options, nulled));
             offsets.push(element.len() as i32);
-            if nulled.fields.len() > first {
-                nulled.nest(first, column.name());
-            }
             column.set_valid();
             appended
         }
         Values::Row(fields) => {
-            let first = nulled.fields.len();
             let mut elements = elements(text, options);
             let appended = fields
                 .iter_mut()
                 .try_for_each(|field| append(field, elements.next(), options, nulled));
-            if nulled.fields.len() > first {
-                nulled.nest(first, column.name());
-            }
             column.set_valid();
             appended
         }
         _ => scalar::append(column, Scalar::Text(text), options.scalar_rules())
             .map_err(|cause| mismatch(cause, column, text, options)),
     };
+    if nulled.fields.len() > first {
+        nulled.nest(first, column.name());
+    }
     if matches!(appended, Err(Fault::Malformed(_)))
         && options.ignore_parse_errors
         && column.is_nullable()

@@ -40,9 +40,9 @@ impl CsvOptions {
                 found => Ok(found.map(|found| found as u8)),
             }
         };
-        let flag = |name: &str| options.boolean(&key(name));
+        let flag = |name: &str| options.flag(&key(name));
         let quote = ascii("quote-character")?;
-        let disable_quote = flag("disable-quote-character")?.unwrap_or(false);
+        let disable_quote = flag("disable-quote-character")?;
         if quote.is_some() && disable_quote {
             return Err(Error::Config(format!(
                 "options '{}' and '{}' cannot both be set",
@@ -54,6 +54,7 @@ impl CsvOptions {
         if options.connector() != "filesystem" {
             options.refuse(&first_line, "it applies only to the 'filesystem' connector")?;
         }
+        let scientific_key = key("write-bigdecimal-in-scientific-notation");
         let array_key = key("array-element-delimiter");
         Ok(Self {
             prefix: prefix.to_owned(),
@@ -63,10 +64,10 @@ impl CsvOptions {
             array_delimiter: options.raw_text(&array_key).unwrap_or(";").to_owned(),
             null_literal: options.raw_text(&key("null-literal")).map(str::to_owned),
             tolerance: Tolerance::read(options, prefix)?,
-            allow_comments: flag("allow-comments")?.unwrap_or(false),
-            ignore_parse_errors: flag("ignore-parse-errors")?.unwrap_or(false),
-            ignore_first_line: options.boolean(&first_line)?.unwrap_or(false),
-            scientific_decimals: flag("write-bigdecimal-in-scientific-notation")?.unwrap_or(true),
+            allow_comments: flag("allow-comments")?,
+            ignore_parse_errors: flag("ignore-parse-errors")?,
+            ignore_first_line: options.flag(&first_line)?,
+            scientific_decimals: options.boolean(&scientific_key)?.unwrap_or(true),
             timestamps: TimestampStandard::read(options, prefix)?.unwrap_or_default(),
         })
     }

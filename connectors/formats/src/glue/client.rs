@@ -136,7 +136,12 @@ impl GlueClient {
                 Error::external(SYSTEM, message)
             })?;
             tokio::time::sleep(delay).await;
-            status = self.version(id).await?.status;
+            let (subject, request) = (
+                format!("schema version {id}"),
+                json!({"SchemaVersionId": id}),
+            );
+            let version = self.required("GetSchemaVersion", &subject, &request);
+            status = version.await?.status;
         }
         match status.as_deref() {
             None | Some("AVAILABLE") => {
@@ -152,16 +157,6 @@ impl GlueClient {
                 self.subject()
             ))),
         }
-    }
-
-    async fn version(&self, id: &str) -> Result<Version> {
-        let request = json!({"SchemaVersionId": id});
-        self.required(
-            "GetSchemaVersion",
-            &format!("schema version {id}"),
-            &request,
-        )
-        .await
     }
 
     async fn required(&self, operation: &str, subject: &str, request: &Value) -> Result<Version> {

@@ -14,7 +14,7 @@ use weir_connectors_api::OptionReader;
 use weir_connectors_support::aws::AwsOptions;
 use weir_dataflow::{Error, Result};
 
-use super::avro::{AvroOptions, TimestampMapping};
+use super::avro::{TimestampMapping, of_table};
 use super::schema_registry::{Registry, RegistryDecoder, RegistryEncoder, Service};
 use super::{Decoder, Encoder};
 
@@ -41,7 +41,7 @@ pub(super) struct GlueOptions {
 impl GlueOptions {
     pub(super) fn read(options: &OptionReader<'_>, prefix: &str) -> Result<Self> {
         let key = |name: &str| format!("{prefix}{name}");
-        let flag = |name: &str| Ok::<_, Error>(options.boolean(&key(name))? == Some(true));
+        let flag = |name: &str| options.flag(&key(name));
         // Both record types have the same encoding, and a schema version never changes.
         options.choice(&key("schema.type"), &["GENERIC_RECORD", "SPECIFIC_RECORD"])?;
         options.integer(&key("cache.ttlMs"), 0..=i64::MAX)?;
@@ -72,23 +72,16 @@ impl GlueOptions {
     }
 
     pub(super) fn decoder(&self, read: &SchemaRef) -> Result<Box<dyn Decoder>> {
-        let reader = AvroOptions::plain(self.mapping).schema_of(read)?;
-        Ok(Box::new(RegistryDecoder::new(
-            &self.registry,
-            read,
-            reader,
-            self.cache_size,
-        )))
+        let reader = of_table(read, self.mapping)?;
+        let decoder = RegistryDecoder::new(&self.registry, read, reader, self.cache_size);
+        Ok(Box::new(decoder))
     }
 
     pub(super) fn encoder(&self, schema: &SchemaRef) -> Result<Box<dyn Encoder>> {
-        let derived = AvroOptions::plain(self.mapping).schema_of(schema)?;
+        let derived = of_table(schema, self.mapping)?;
         let writer = self.names.definition(&derived)?;
-        Ok(Box::new(RegistryEncoder::new(
-            &self.registry,
-            schema,
-            vec![writer],
-        )?))
+        let encoder = RegistryEncoder::new(&self.registry, schema, vec![writer])?;
+        Ok(Box::new(encoder))
     }
 }
 

@@ -98,7 +98,7 @@ mod tests {
     use weir_connectors_api::testing::options;
 
     use super::*;
-    use crate::avro::{AvroOptions, TimestampMapping};
+    use crate::avro::{TimestampMapping, of_table};
 
     /// What `AvroSchemaConverter` of Flink 2.3 prints for the table of the test.
     const OF_FLINK: &str = concat!(
@@ -114,7 +114,7 @@ mod tests {
             Field::new("price", DataType::Decimal128(10, 2), true),
             Field::new("parts", DataType::new_list(part, false), false),
         ]);
-        let derived = AvroOptions::plain(TimestampMapping::Legacy).schema_of(&table.into())?;
+        let derived = of_table(&table, TimestampMapping::Legacy)?;
         RecordNames::read(&OptionReader::new("kafka", &options(given)), "")?.definition(&derived)
     }
 

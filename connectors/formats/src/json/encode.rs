@@ -110,8 +110,7 @@ impl Encoder for JsonEncoder {
 
 /// Typed views of a batch's columns.
 pub fn columns_of(batch: &Batch) -> Result<Vec<Column<'_>>> {
-    let columns = batch.data().columns().iter();
-    columns.map(|column| Column::new(column.as_ref())).collect()
+    Column::all(batch.data().columns())
 }
 
 /// Appends a row as an object.

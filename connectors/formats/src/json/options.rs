@@ -44,7 +44,7 @@ impl JsonOptions {
     /// `prefix` is `json.`, `value.json.` or that of a format around it.
     pub fn read(options: &OptionReader<'_>, prefix: &str) -> Result<Self> {
         let missing = format!("{prefix}fail-on-missing-field");
-        let fail_on_missing_field = options.boolean(&missing)?.unwrap_or(false);
+        let fail_on_missing_field = options.flag(&missing)?;
         let read = Self {
             fail_on_missing_field,
             ..Self::read_common(options, prefix)?
@@ -64,7 +64,7 @@ impl JsonOptions {
         let key = |name: &str| format!("{prefix}{name}");
         let mode = options.choice(&key("map-null-key.mode"), &["FAIL", "DROP", "LITERAL"])?;
         let literal = options.text(&key("map-null-key.literal")).unwrap_or("null");
-        let flag = |name: &str| Ok::<_, Error>(options.boolean(&key(name))?.unwrap_or(false));
+        let flag = |name: &str| options.flag(&key(name));
         Ok(Self {
             prefix: prefix.to_owned(),
             ignore_parse_errors: flag("ignore-parse-errors")?,

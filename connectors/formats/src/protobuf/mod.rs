@@ -59,8 +59,8 @@ impl Conversion {
         let key = |name: &str| format!("{prefix}{name}");
         let null_string = options.raw_text(&key("write-null-string-literal"));
         Ok(Self {
-            ignore_parse_errors: options.boolean(&key("ignore-parse-errors"))? == Some(true),
-            read_default_values: options.boolean(&key("read-default-values"))? == Some(true),
+            ignore_parse_errors: options.flag(&key("ignore-parse-errors"))?,
+            read_default_values: options.flag(&key("read-default-values"))?,
             null_string: null_string.map(str::to_owned),
         })
     }

@@ -11,7 +11,7 @@ use super::SYSTEM;
 use super::answers::Answers;
 use super::options::HttpOptions;
 use super::template::Template;
-use crate::client::{Answer, Client, MAX_ANSWER, reason, shown};
+use crate::client::{Client, MAX_ANSWER, reason, shown};
 use crate::codes::Meaning;
 
 /// A service that is asked for one key at a time. Its futures need the runtime.
@@ -63,9 +63,8 @@ impl Asked {
     async fn answer(&self, request: RequestBuilder) -> Result<Vec<u8>> {
         let answer = self.client.send(request).await;
         let broken = |error| self.unwell(&format!("did not respond: {}", reason(error)));
-        let Answer {
-            status, content, ..
-        } = answer.map_err(broken)?;
+        let answer = answer.map_err(broken)?;
+        let (status, content) = (answer.status, answer.content);
         match self.options.codes.meaning(status.as_u16()) {
             Some(Meaning::Success) if content.len() > MAX_ANSWER => Err(Error::Data(format!(
                 "http: the response from {} exceeds {} MiB for one key; change 'url' to request \
@@ -84,13 +83,8 @@ impl Asked {
 
     /// Worth another try.
     fn unwell(&self, what: &str) -> Error {
-        Error::external(
-            SYSTEM,
-            format!(
-                "{} {what}; 'lookup.max-retries' sets the number of retries",
-                self.url
-            ),
-        )
+        let hint = "'lookup.max-retries' sets the number of retries";
+        Error::external(SYSTEM, format!("{} {what}; {hint}", self.url))
     }
 
     /// The same again would be refused again.

@@ -73,11 +73,7 @@ impl Template {
         client: &Client,
         key: &RecordBatch,
     ) -> Result<Option<RequestBuilder>> {
-        let columns = key
-            .columns()
-            .iter()
-            .map(|array| Column::new(array.as_ref()));
-        let columns = columns.collect::<Result<Vec<_>>>()?;
+        let columns = Column::all(key.columns())?;
         let value = |number: usize| text(&columns[number], 0);
         let Some(mut url) = placeholders::url(&self.url, value) else {
             return Ok(None);
@@ -95,15 +91,11 @@ impl Template {
 
     /// The columns that the URL does not name, as an object.
     fn body(&self, key: &RecordBatch) -> Result<String> {
-        let (mut fields, mut columns) = (Vec::new(), Vec::new());
-        for number in &self.others {
-            let column = key.column(*number);
-            let name = self.names[*number].as_str();
-            fields.push(Field::new(name, column.data_type().clone(), true));
-            columns.push(Arc::clone(column));
-        }
-        let schema = Arc::new(Schema::new(fields));
-        let row = rows_of(&schema, columns, 1)?;
+        let columns = self.others.iter().map(|at| Arc::clone(key.column(*at)));
+        let field =
+            |at: &usize| Field::new(&self.names[*at], key.column(*at).data_type().clone(), true);
+        let schema = Arc::new(Schema::new(Vec::from_iter(self.others.iter().map(field))));
+        let row = rows_of(&schema, columns.collect(), 1)?;
         let mut encoder = JsonEncoder::new(schema, self.json.clone())?;
         Ok(encoder.encode_rows(&row)?.pop().unwrap_or_default())
     }

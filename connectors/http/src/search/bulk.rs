@@ -16,7 +16,7 @@ use super::action::Action;
 use super::options::Options;
 use crate::client::{Answer, Client, MAX_ANSWER};
 use crate::codes::Meaning;
-use crate::endpoint::{Endpoint, failure};
+use crate::endpoint::Endpoint;
 
 const CREDENTIALS: &str =
     "check 'username' and 'password', or the 'aws.' options, and the permissions on the index";
@@ -93,9 +93,8 @@ impl Cluster {
             None => HeaderMap::new(),
         };
         let request = self.endpoint.client.requests.request(method, url);
-        self.endpoint
-            .send(request.headers(signature).body(body))
-            .await
+        let request = request.headers(signature).body(body);
+        self.endpoint.send(request).await
     }
 }
 
@@ -110,9 +109,8 @@ fn is_bad_document(error: &Value) -> bool {
 /// `None` if the action has had its effect.
 pub(super) fn failure_of(item: &Value, client: &Client) -> Option<Failure> {
     let mut verbs = ["create", "update", "delete"].iter();
-    let result = verbs
-        .find_map(|verb| item.get(verb))
-        .unwrap_or(&Value::Null);
+    let result = verbs.find_map(|verb| item.get(verb));
+    let result = result.unwrap_or(&Value::Null);
     let (status, error) = (result["status"].as_u64().unwrap_or(500), &result["error"]);
     if (200..300).contains(&status) || (status == 404 && item.get("delete").is_some()) {
         return None;
@@ -121,10 +119,10 @@ pub(super) fn failure_of(item: &Value, client: &Client) -> Option<Failure> {
     let kind = error["type"].as_str().unwrap_or("an action has failed");
     let message = format!("{kind}{}{}", said(error), said(&error["caused_by"]));
     Some(match status {
-        429 => failure(Class::Throttled, message),
+        429 => Failure::without_code(Class::Throttled, message),
         _ if is_bad_document(error) => rejection(&message),
-        408 | 409 | 500.. => failure(Class::Transient, message),
-        _ => failure(Class::Fatal, message),
+        408 | 409 | 500.. => Failure::without_code(Class::Transient, message),
+        _ => Failure::without_code(Class::Fatal, message),
     })
 }
 
@@ -156,11 +154,8 @@ impl Destination for Cluster {
     }
 
     fn name(&self) -> String {
-        format!(
-            "index '{}' at {}",
-            self.options.index,
-            self.options.hosts.join(";")
-        )
+        let hosts = self.options.hosts.join(";");
+        format!("index '{}' at {hosts}", self.options.index)
     }
 
     fn paused_until(&self) -> Option<Instant> {

@@ -85,10 +85,8 @@ impl IndexName {
     }
 
     pub(super) fn use_clock_of(&mut self, context: &SinkContext) {
-        let zone = context
-            .job_options
-            .get(TIME_ZONE.key)
-            .and_then(|name| Zone::parse(name));
+        let name = context.job_options.get(TIME_ZONE.key);
+        let zone = name.and_then(|name| Zone::parse(name));
         (self.clock, self.zone) = (context.clock.clone(), zone.unwrap_or(Zone::Utc));
     }
 
@@ -112,8 +110,7 @@ impl IndexName {
     }
 
     fn fill(&self, values: &[ArrayRef], rows: usize) -> Result<Vec<String>> {
-        let values = values.iter().map(|array| Column::new(array.as_ref()));
-        let values = values.collect::<Result<Vec<_>>>()?;
+        let values = Column::all(values)?;
         let name = |row| {
             String::from_iter(self.parts.iter().map(|part| match part {
                 Part::Text(text) => text.clone(),

@@ -31,8 +31,7 @@ pub(super) struct Options {
 impl Options {
     pub(super) fn read(reader: OptionReader<'_>) -> Result<Self> {
         let connector = reader.connector().to_owned();
-        let invalid = |problem: &str| Error::Config(format!("connector '{connector}': {problem}"));
-        if reader.boolean("allow-insecure")? == Some(true) {
+        if reader.flag("allow-insecure")? {
             let advice = "set 'http.security.cert.server' to the certificate of the cluster's CA";
             reader.refuse("allow-insecure", advice)?;
         }
@@ -59,22 +58,19 @@ impl Options {
         match (reader.text("username"), reader.raw_text("password")) {
             (None, None) => {}
             _ if is_signed => {
-                return Err(invalid(
-                    "set either 'username' and 'password', or the 'aws.' options",
-                ));
+                let problem = "set either 'username' and 'password', or the 'aws.' options";
+                return Err(reader.refusal(problem));
             }
             (Some(user), Some(password)) => {
                 _ = client.set_header("authorization", &basic(&format!("{user}:{password}")))
             }
-            _ => return Err(invalid("set both 'username' and 'password', or neither")),
+            _ => return Err(reader.refusal("set both 'username' and 'password', or neither")),
         }
+        let delimiter = reader.raw_text("document-id.key-delimiter");
         let read = Self {
             hosts: hosts(&reader)?,
             index: reader.required("index")?.to_owned(),
-            delimiter: reader
-                .raw_text("document-id.key-delimiter")
-                .unwrap_or("_")
-                .to_owned(),
+            delimiter: delimiter.unwrap_or("_").to_owned(),
             aws: is_signed.then(|| (aws, service.unwrap_or("es"))),
             client,
             requests: requests(&reader, request_timeout)?,

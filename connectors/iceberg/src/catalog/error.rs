@@ -14,10 +14,8 @@ pub(crate) fn carry(error: Error) -> iceberg::Error {
 }
 
 pub(crate) fn unsupported<T>(action: &str) -> iceberg::Result<T> {
-    Err(iceberg::Error::new(
-        ErrorKind::FeatureUnsupported,
-        format!("{action} is not supported"),
-    ))
+    let message = format!("{action} is not supported");
+    Err(iceberg::Error::new(ErrorKind::FeatureUnsupported, message))
 }
 
 /// A configuration error, or an external one if another attempt can help. `context` says what was attempted.
@@ -47,10 +45,7 @@ pub(super) fn classified(is_mistake: bool, message: String) -> Error {
     if is_mistake {
         Error::Config(format!("{SYSTEM}: {message}"))
     } else {
-        Error::External {
-            system: SYSTEM,
-            message,
-        }
+        Error::external(SYSTEM, message)
     }
 }
 

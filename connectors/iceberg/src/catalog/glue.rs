@@ -99,19 +99,16 @@ impl GlueCatalog {
         let request = json!({"Name": namespace.to_string()});
         let response = self.call("GetDatabase", request).await?;
         let location = response["Database"]["LocationUri"].as_str();
-        match (
-            location.filter(|url| !url.is_empty()),
-            &self.options.warehouse,
-        ) {
-            (Some(location), _) => Ok(format!("{}/{name}", location.trim_end_matches('/'))),
-            (None, Some(warehouse)) => Ok(format!("{warehouse}/{namespace}.db/{name}")),
-            (None, None) => Err(Error::new(
-                ErrorKind::DataInvalid,
-                format!(
-                    "the Glue database {namespace} has no location; set the option 'warehouse'"
-                ),
-            )),
+        if let Some(location) = location.filter(|url| !url.is_empty()) {
+            return Ok(format!("{}/{name}", location.trim_end_matches('/')));
         }
+        let Some(warehouse) = &self.options.warehouse else {
+            let message = format!(
+                "the Glue database {namespace} has no location; set the option 'warehouse'"
+            );
+            return Err(Error::new(ErrorKind::DataInvalid, message));
+        };
+        Ok(format!("{warehouse}/{namespace}.db/{name}"))
     }
 
     /// Deletes the metadata files that a commit has dropped from the log, if the table asks for that.
@@ -135,10 +132,8 @@ pub(crate) fn apply(request: Request, before: &Table) -> Result<Table> {
         requirement.check(Some(before.metadata()))?;
     }
     let previous = before.metadata_location_result()?;
-    let mut builder = before
-        .metadata()
-        .clone()
-        .into_builder(Some(previous.to_owned()));
+    let metadata = before.metadata().clone();
+    let mut builder = metadata.into_builder(Some(previous.to_owned()));
     for update in request.updates {
         builder = update.apply(builder)?;
     }
@@ -167,9 +162,8 @@ impl Catalog for GlueCatalog {
         }
         // A REST server takes the version from this property, but metadata must not contain it.
         creation.properties.remove("format-version");
-        let metadata = TableMetadataBuilder::from_table_creation(creation)?
-            .build()?
-            .metadata;
+        let builder = TableMetadataBuilder::from_table_creation(creation)?;
+        let metadata = builder.build()?.metadata;
         let location = MetadataLocation::try_new_with_metadata(&metadata)?;
         let table = super::table(name, self.files.clone(), metadata, &location.to_string())?;
         let request = self.stage(&table, &Value::Null).await?;

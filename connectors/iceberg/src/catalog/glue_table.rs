@@ -11,12 +11,9 @@ const MAX_DESCRIPTION: usize = 2048;
 /// `None` if the entry is not an Iceberg table.
 pub(super) fn metadata_location(entry: &Value) -> Option<&str> {
     let parameters = &entry["Parameters"];
-    let is_iceberg = parameters["table_type"]
-        .as_str()?
-        .eq_ignore_ascii_case("iceberg");
-    parameters["metadata_location"]
-        .as_str()
-        .filter(|_| is_iceberg)
+    let kind = parameters["table_type"].as_str()?;
+    let location = parameters["metadata_location"].as_str();
+    location.filter(|_| kind.eq_ignore_ascii_case("iceberg"))
 }
 
 /// A `TableInput`. It replaces the whole entry, so it repeats what others have added to `previous`, which is null for a new table.
@@ -26,14 +23,10 @@ pub(super) fn input(
     location: &str,
     previous: &Value,
 ) -> Value {
-    let parameters = previous["Parameters"]
-        .as_object()
-        .cloned()
-        .unwrap_or_default();
     let mut input = json!({
         "Name": name,
         "TableType": "EXTERNAL_TABLE",
-        "Parameters": parameters,
+        "Parameters": previous["Parameters"].as_object(),
         "StorageDescriptor": {
             "Location": metadata.location(),
             "Columns": columns(metadata, previous),
@@ -97,10 +90,8 @@ fn columns(metadata: &TableMetadata, previous: &Value) -> Vec<Value> {
 
 /// Glue would refuse the whole commit because of a long comment or a line break.
 fn one_line(text: &str, limit: usize) -> String {
-    text.replace(char::is_control, " ")
-        .chars()
-        .take(limit)
-        .collect()
+    let line = text.replace(char::is_control, " ");
+    line.chars().take(limit).collect()
 }
 
 /// In Hive's notation.

@@ -73,13 +73,12 @@ impl CatalogOptions {
             }
             (Some(kind), None) => Err(not_supported("catalog-type", kind, INSTEAD)),
             (None, Some(class)) => Err(not_supported("catalog-impl", class, INSTEAD)),
-            (None, None) => Err(not_supported(
-                "catalog-type",
-                "hive",
-                &format!("that is the default, so {INSTEAD}"),
-            )),
-            (Some(_), Some(_)) => Err(Error::Config(
-                "set either 'catalog-type' or 'catalog-impl', not both".to_owned(),
+            (None, None) => {
+                let instead = format!("that is the default, so {INSTEAD}");
+                Err(not_supported("catalog-type", "hive", &instead))
+            }
+            (Some(_), Some(_)) => Err(Error::config(
+                "set either 'catalog-type' or 'catalog-impl', not both",
             )),
         }
     }
@@ -106,9 +105,7 @@ impl CatalogOptions {
         {
             return Err(reader.invalid(key, name, "a name without any of / \\ ? # % +"));
         }
-        let is_plain = name
-            .bytes()
-            .all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_'));
+        let is_plain = !name.contains(|letter| !matches!(letter, 'a'..='z' | '0'..='9' | '_'));
         if matches!(self, Self::Glue(glue) if glue.checks_names) && !is_plain {
             let expected = "lower-case letters, digits and underscores, unless 'glue.skip-name-validation' is true";
             return Err(reader.invalid(key, name, expected));
@@ -120,7 +117,7 @@ impl CatalogOptions {
 fn glue(reader: &OptionReader<'_>, common: &AwsOptions) -> Result<GlueOptions> {
     Ok(GlueOptions {
         aws: aws::of_service(reader, "glue", common)?,
-        id: reader.text("glue.id").map(str::to_owned),
+        id: reader.owned("glue.id"),
         warehouse: location(reader, "warehouse")?,
         skips_archive: reader.boolean("glue.skip-archive")?.unwrap_or(true),
         checks_names: reader.boolean("glue.skip-name-validation")? != Some(true),
@@ -135,11 +132,8 @@ fn rest(reader: &OptionReader<'_>, common: &AwsOptions) -> Result<RestOptions> {
     }
     let mut properties = HashMap::from([("uri".to_owned(), uri.to_owned())]);
     for key in ["warehouse", "prefix"] {
-        properties.extend(
-            reader
-                .text(key)
-                .map(|value| (key.to_owned(), value.to_owned())),
-        );
+        let value = reader.owned(key);
+        properties.extend(value.map(|value| (key.to_owned(), value)));
     }
     // No reports are sent.
     reader.boolean("rest-metrics-reporting-enabled")?;
@@ -176,11 +170,9 @@ fn headers(reader: &OptionReader<'_>) -> Result<Vec<(String, Secret)>> {
 
 fn login(reader: &OptionReader<'_>, uri: &str, common: &AwsOptions) -> Result<Login> {
     let kind = reader.choice("rest.auth.type", &["none", "oauth2", "sigv4"])?;
-    let is_signed = reader.boolean("rest.sigv4-enabled")? == Some(true) || kind == Some("sigv4");
+    let is_signed = reader.flag("rest.sigv4-enabled")? || kind == Some("sigv4");
     let signed = sigv4(reader, common)?;
-    let token = reader
-        .text("token")
-        .map(|token| Login::Token(Secret(token.to_owned())));
+    let token = reader.owned("token").map(Secret).map(Login::Token);
     let invalid = |message: &str| Err(Error::Config(message.to_owned()));
     match oauth2(reader, uri)?.or(token) {
         Some(_) if is_signed => {
@@ -200,17 +192,11 @@ fn login(reader: &OptionReader<'_>, uri: &str, common: &AwsOptions) -> Result<Lo
 
 fn sigv4(reader: &OptionReader<'_>, common: &AwsOptions) -> Result<Login> {
     let mut own = common.clone();
-    own.region = reader
-        .text("rest.signing-region")
-        .map(str::to_owned)
-        .or(own.region);
+    own.region = reader.owned("rest.signing-region").or(own.region);
     own.credentials = aws::keys(reader, "rest")?.unwrap_or(own.credentials);
-    Ok(Login::SigV4 {
-        aws: Box::new(own),
-        service: reader
-            .choice("rest.signing-name", SIGNING_NAMES)?
-            .unwrap_or("execute-api"),
-    })
+    let service = reader.choice("rest.signing-name", SIGNING_NAMES)?;
+    let (aws, service) = (Box::new(own), service.unwrap_or("execute-api"));
+    Ok(Login::SigV4 { aws, service })
 }
 
 fn oauth2(reader: &OptionReader<'_>, uri: &str) -> Result<Option<Login>> {
@@ -230,11 +216,8 @@ fn oauth2(reader: &OptionReader<'_>, uri: &str) -> Result<Option<Login>> {
         Some((id, secret)) => form.extend([("client_id", id), ("client_secret", secret)]),
         None => form.push(("client_secret", credential)),
     }
-    Ok(Some(Login::OAuth2(OAuth2 {
-        server: server.unwrap_or_else(|| format!("{uri}/v1/oauth/tokens")),
-        form: form
-            .into_iter()
-            .map(|(key, value)| (key, Secret(value.to_owned())))
-            .collect(),
-    })))
+    let server = server.unwrap_or_else(|| format!("{uri}/v1/oauth/tokens"));
+    let fields = form.into_iter();
+    let form = Vec::from_iter(fields.map(|(key, value)| (key, Secret(value.to_owned()))));
+    Ok(Some(Login::OAuth2(OAuth2 { server, form })))
 }

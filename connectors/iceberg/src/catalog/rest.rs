@@ -36,7 +36,11 @@ type Properties = HashMap<String, String>;
 
 pub(super) struct RestCatalog {
     client: Client,
-    session: Session,
+    options: RestOptions,
+    /// With [`Login::SigV4`].
+    signer: Option<Signer>,
+    /// With [`Login::OAuth2`]: the access token, and when to renew it.
+    token: Mutex<Option<(Secret, Instant)>>,
     files: Files,
     given: Properties,
     /// With the server's defaults and overrides.
@@ -44,27 +48,19 @@ pub(super) struct RestCatalog {
 }
 
 pub(super) async fn connect(options: &RestOptions, files: &Files) -> Result<RestCatalog> {
-    let client = http::client(options.timeout)?;
-    let session = match &options.login {
-        Login::None => Session::Anonymous,
-        Login::Token(token) => Session::Token(token.clone()),
-        Login::OAuth2(login) => Session::OAuth2(Tokens {
-            login: login.clone(),
-            headers: options.headers.clone(),
-            client: client.clone(),
-            current: Mutex::default(),
-        }),
-        Login::SigV4 { aws, service } => {
-            Session::SigV4(Box::new(Signer::new(aws.load().await?, service)))
-        }
+    let signer = match &options.login {
+        Login::SigV4 { aws, service } => Some(Signer::new(aws.load().await?, service)),
+        _ => None,
     };
     let mut given = options.properties.clone();
     for (name, value) in &options.headers {
         given.insert(format!("header.{name}"), value.0.clone());
     }
     Ok(RestCatalog {
-        client,
-        session,
+        client: http::client(options.timeout)?,
+        options: options.clone(),
+        signer,
+        token: Mutex::default(),
         files: files.clone(),
         given,
         merged: OnceCell::new(),
@@ -124,11 +120,11 @@ impl RestCatalog {
         let mut request = request.build()?;
         let json = HeaderValue::from_static("application/json");
         request.headers_mut().entry(CONTENT_TYPE).or_insert(json);
-        match &self.session {
-            Session::Anonymous => Ok(()),
-            Session::Token(token) => add_token(&mut request, token),
-            Session::OAuth2(tokens) => add_token(&mut request, &tokens.get().await?),
-            Session::SigV4(signer) => add_signature(&mut request, signer).await,
+        match (&self.options.login, &self.signer) {
+            (Login::Token(token), _) => add_token(&mut request, token),
+            (Login::OAuth2(login), _) => add_token(&mut request, &self.access_token(login).await?),
+            (_, Some(signer)) => add_signature(&mut request, signer).await,
+            (_, None) => Ok(()),
         }
         .map_err(carry)?;
         let response = self.client.execute(request).await?;
@@ -140,6 +136,36 @@ impl RestCatalog {
         let known = kinds.iter().find(|(known, _)| *known == status.as_u16());
         let kind = known.map_or(ErrorKind::Unexpected, |(_, kind)| *kind);
         Err(iceberg::Error::new(kind, "").with_source(refusal(status.as_u16(), &body)))
+    }
+
+    /// From the client credentials flow.
+    async fn access_token(&self, login: &OAuth2) -> iceberg::Result<Secret> {
+        let mut current = self.token.lock().await;
+        let start = Instant::now();
+        if let Some((token, _)) = current.as_ref().filter(|(_, renew_at)| start < *renew_at) {
+            return Ok(token.clone());
+        }
+        let mut request = self.client.post(&login.server);
+        for (name, value) in &self.options.headers {
+            request = request.header(name.as_str(), value.0.as_str());
+        }
+        let response = request.form(&login.form).send().await?;
+        let status = response.status().as_u16();
+        let body: Value = serde_json::from_slice(&response.bytes().await?).unwrap_or_default();
+        let Some(token) = body["access_token"].as_str() else {
+            let code = body["error"].as_str().unwrap_or("no token");
+            let message = format!(
+                "the OAuth2 server answered with HTTP status {status} ({code}); check 'credential', 'scope' and 'oauth2-server-uri'"
+            );
+            return Err(carry(classified(is_permanent(status), message)));
+        };
+        let lifetime = Duration::from_secs(body["expires_in"].as_u64().unwrap_or(u64::MAX));
+        let (token, renew_at) = (
+            Secret(token.to_owned()),
+            start + MAX_TOKEN_AGE.min(lifetime / 2),
+        );
+        *current = Some((token.clone(), renew_at));
+        Ok(token)
     }
 
     async fn table(&self, name: &TableIdent, answer: Bytes) -> iceberg::Result<Table> {
@@ -205,26 +231,16 @@ fn is_permanent(status: u16) -> bool {
 
 fn refusal(status: u16, body: &[u8]) -> Error {
     let body: Value = serde_json::from_slice(body).unwrap_or_default();
-    let message = body["error"]["message"]
-        .as_str()
-        .or(body["message"].as_str());
+    let nested = body["error"]["message"].as_str();
+    let message = nested.or(body["message"].as_str());
     let message = message.map_or_default(|message| format!(": {message}"));
     let hint = match status {
         401 | 403 => "; check 'token', 'credential' or the AWS credentials, and their permissions",
         300..=399 | 404 => "; check 'uri' and 'warehouse'",
         _ => "",
     };
-    classified(
-        is_permanent(status),
-        format!("the catalog answered with HTTP status {status}{message}{hint}"),
-    )
-}
-
-enum Session {
-    Anonymous,
-    Token(Secret),
-    OAuth2(Tokens),
-    SigV4(Box<Signer>),
+    let message = format!("the catalog answered with HTTP status {status}{message}{hint}");
+    classified(is_permanent(status), message)
 }
 
 fn add_token(request: &mut reqwest::Request, token: &Secret) -> Result<()> {
@@ -236,63 +252,11 @@ fn add_token(request: &mut reqwest::Request, token: &Secret) -> Result<()> {
 }
 
 async fn add_signature(request: &mut reqwest::Request, signer: &Signer) -> Result<()> {
+    let (method, url) = (request.method().as_str(), request.url().as_str());
     let body = request.body().and_then(reqwest::Body::as_bytes);
-    let signature = signer
-        .sign(
-            request.method().as_str(),
-            request.url().as_str(),
-            request.headers(),
-            body.unwrap_or_default(),
-        )
-        .await;
+    let body = body.unwrap_or_default();
+    let signature = signer.sign(method, url, request.headers(), body).await;
     let signature = signature.map_err(|failure| failure.into_error(SYSTEM, "SigV4"))?;
     request.headers_mut().extend(signature);
     Ok(())
-}
-
-/// Access tokens from the client credentials flow.
-struct Tokens {
-    login: OAuth2,
-    headers: Vec<(String, Secret)>,
-    client: Client,
-    current: Mutex<Option<Token>>,
-}
-
-struct Token {
-    value: Secret,
-    renew_at: Instant,
-}
-
-impl Tokens {
-    async fn get(&self) -> iceberg::Result<Secret> {
-        let mut current = self.current.lock().await;
-        let token = match current.take() {
-            Some(token) if Instant::now() < token.renew_at => token,
-            _ => self.fetch().await?,
-        };
-        Ok(current.insert(token).value.clone())
-    }
-
-    async fn fetch(&self) -> iceberg::Result<Token> {
-        let start = Instant::now();
-        let mut request = self.client.post(&self.login.server);
-        for (name, value) in &self.headers {
-            request = request.header(name.as_str(), value.0.as_str());
-        }
-        let response = request.form(&self.login.form).send().await?;
-        let status = response.status().as_u16();
-        let body: Value = serde_json::from_slice(&response.bytes().await?).unwrap_or_default();
-        let Some(token) = body["access_token"].as_str() else {
-            let code = body["error"].as_str().unwrap_or("no token");
-            let message = format!(
-                "the OAuth2 server answered with HTTP status {status} ({code}); check 'credential', 'scope' and 'oauth2-server-uri'"
-            );
-            return Err(carry(classified(is_permanent(status), message)));
-        };
-        let lifetime = Duration::from_secs(body["expires_in"].as_u64().unwrap_or(u64::MAX));
-        Ok(Token {
-            value: Secret(token.to_owned()),
-            renew_at: start + MAX_TOKEN_AGE.min(lifetime / 2),
-        })
-    }
 }

@@ -66,26 +66,23 @@ fn choose(sizes: &[Size], target_bytes: u64) -> Vec<usize> {
 fn plan(contents: &Contents, target_bytes: u64, unfit: &Unfit) -> Vec<Vec<Arc<Entry>>> {
     let mut partitions: HashMap<&Place, Vec<(Size, &Arc<Entry>)>> = HashMap::new();
     for data in contents.data.values() {
-        let deletes = || contents.deletes_of(data);
         if data.format != DataFileFormat::Parquet
             || unfit.contains_key(data.url())
-            || deletes().any(|delete| delete.is_equality_delete())
+            || contents.has_equality_deletes(data)
         {
             continue;
         }
-        let deleted: u64 = deletes()
-            .filter(|delete| delete.target.is_some())
-            .map(|delete| delete.rows)
-            .sum();
+        let own = contents
+            .deletes_of(data)
+            .filter(|delete| delete.target.is_some());
+        let deleted: u64 = own.map(|delete| delete.rows).sum();
         let percent = (deleted.saturating_mul(100) / data.rows.max(1)).min(100);
         let size = Size {
             bytes: data.bytes / 100 * (100 - percent) + 1,
             is_sparse: percent >= DELETED_PERCENT && deleted >= MIN_DELETED_ROWS,
         };
-        partitions
-            .entry(&data.place)
-            .or_default()
-            .push((size, data));
+        let files = partitions.entry(&data.place).or_default();
+        files.push((size, data));
     }
     let (mut groups, mut bytes, mut count) = (Vec::new(), 0, 0);
     for mut files in partitions.into_values() {
@@ -129,12 +126,11 @@ pub(super) async fn compact(
         rewritten.retain(|group| !group.inputs.is_empty());
         let mut kept = HashSet::new();
         let committed = commit(target, &rewritten, job, &mut kept).await;
-        let outputs = rewritten
-            .iter()
-            .filter_map(|group| Some(&group.output.as_ref()?.url));
-        target
-            .discard(outputs.filter(|url| !kept.contains(*url)))
-            .await;
+        let outputs = rewritten.iter().flat_map(|group| &group.output);
+        let unused = outputs
+            .map(|file| &file.url)
+            .filter(|url| !kept.contains(*url));
+        target.discard(unused).await;
         committed?;
     }
     outcome
@@ -151,12 +147,8 @@ async fn commit(
         let mut turn = target.turn.lock().await;
         let version = target.load().await?;
         let change = replacement(target, &version, groups).await?;
-        kept.extend(
-            change
-                .added
-                .iter()
-                .map(|(_, file)| file.file_path().to_owned()),
-        );
+        let added = change.added.iter();
+        kept.extend(added.map(|(_, file)| file.file_path().to_owned()));
         if change.removed.is_empty()
             || snapshot::commit(change, &mut turn.merger, job, None).await?
         {
@@ -179,15 +171,13 @@ async fn replacement<'a>(
         let Some(deleted) = deleted_since(target, &contents, group).await? else {
             continue;
         };
-        let current = group
-            .inputs
-            .iter()
-            .filter_map(|(input, _)| contents.data.get(input.url()));
-        current.for_each(|input| change.remove(input));
-        if let Some(output) = group
-            .output
-            .as_ref()
-            .filter(|output| deleted.len() < output.rows)
+        for (input, _) in &group.inputs {
+            if let Some(current) = contents.data.get(input.url()) {
+                change.remove(current);
+            }
+        }
+        if let Some(output) = &group.output
+            && deleted.len() < output.rows
         {
             let first = &group.inputs[0].0;
             let file = first.shape.data_file(output, first.partition.clone())?;
@@ -195,18 +185,18 @@ async fn replacement<'a>(
         }
     }
     change.delete_rows(&contents, deletions).await?;
-    let kept = contents
-        .data
-        .values()
-        .filter(|data| !change.removed.contains_key(&data.id));
-    let needed: HashSet<&Id> = kept
-        .flat_map(|data| contents.deletes_of(data))
-        .map(|delete| &delete.id)
-        .collect();
-    let unneeded = contents
+    let mut needed: HashSet<&Id> = HashSet::new();
+    for data in contents.data.values() {
+        if !change.removed.contains_key(&data.id) {
+            needed.extend(contents.deletes_of(data).map(|delete| &delete.id));
+        }
+    }
+    for delete in contents
         .deletes()
-        .filter(|delete| !needed.contains(&delete.id));
-    unneeded.for_each(|delete| change.remove(delete));
+        .filter(|delete| !needed.contains(&delete.id))
+    {
+        change.remove(delete);
+    }
     Ok(change)
 }
 
@@ -220,23 +210,14 @@ async fn deleted_since(
     for (input, skipped) in &group.inputs {
         let end = start + input.rows - skipped.len();
         if let Some(current) = contents.data.get(input.url()) {
-            let now = target
-                .cache
-                .deleted(current, contents.deletes_of(current))
-                .await?;
+            let deletes = contents.deletes_of(current);
+            let now = target.cache.deleted(current, deletes).await?;
             // A rollback brings rows back.
-            if !skipped.is_subset(&now)
-                || contents
-                    .deletes_of(current)
-                    .any(|delete| delete.is_equality_delete())
-            {
+            if !skipped.is_subset(&now) || contents.has_equality_deletes(current) {
                 return Ok(None);
             }
-            deleted.extend(
-                (now - skipped)
-                    .iter()
-                    .map(|position| start + position - skipped.rank(position)),
-            );
+            let moved = |position| start + position - skipped.rank(position);
+            deleted.extend((now - skipped).iter().map(moved));
         } else {
             // Its rows were deleted, or another compaction has moved them.
             deleted.insert_range(start..end);

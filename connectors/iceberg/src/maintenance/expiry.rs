@@ -9,11 +9,11 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use iceberg::spec::{MAIN_BRANCH, ManifestFile, SnapshotRef, SnapshotRetention, TableProperties};
 use iceberg::table::Table;
 use iceberg::transaction::{ApplyTransactionAction as _, Transaction};
-use iceberg::{ErrorKind, TableRequirement, TableUpdate};
+use iceberg::{ErrorKind, TableUpdate};
 use weir_connectors_api::retry::Retry;
 
 use crate::catalog::error::Fallible;
-use crate::snapshot::JOB_KEY;
+use crate::snapshot::{JOB_KEY, unchanged};
 use crate::target::{Target, is_transient};
 use crate::version::Version;
 use crate::{PARALLEL_CALLS, catalog, pinned};
@@ -29,13 +29,10 @@ const RETRY: Retry = Retry::CALLS.timeout(Duration::from_secs(60));
 pub(crate) fn cutoff_ms(version: &Version, now_ms: i64) -> iceberg::Result<i64> {
     let table = version.table.metadata();
     let by_age = now_ms.saturating_sub(table.table_properties().max_snapshot_age_ms()?);
-    let has_age = table
-        .properties()
-        .contains_key(TableProperties::PROPERTY_MAX_SNAPSHOT_AGE_MS);
-    let last_kept = version
-        .timestamps_ms
-        .get(MAX_SNAPSHOTS - 1)
-        .filter(|_| !has_age && table.properties().contains_key(super::PROPERTY));
+    let has = |key: &str| table.properties().contains_key(key);
+    let is_limited = has(super::PROPERTY) && !has(TableProperties::PROPERTY_MAX_SNAPSHOT_AGE_MS);
+    let last_kept = version.timestamps_ms.get(MAX_SNAPSHOTS - 1);
+    let last_kept = last_kept.filter(|_| is_limited);
     Ok(last_kept.map_or(by_age, |last| by_age.max(*last.min(&(now_ms - MIN_AGE_MS)))))
 }
 
@@ -81,12 +78,8 @@ pub(super) async fn expire(target: &Target, seen: &Version) -> Fallible<()> {
         target.load_whole().await
     };
     let after = RETRY.run(load, is_transient).await?;
-    expired.retain(|snapshot| {
-        after
-            .metadata()
-            .snapshot_by_id(snapshot.snapshot_id())
-            .is_none()
-    });
+    let metadata = after.metadata();
+    expired.retain(|snapshot| metadata.snapshot_by_id(snapshot.snapshot_id()).is_none());
     let witnesses = witnesses(&after, &expired);
     drop(after);
     let table = &seen.table;
@@ -135,13 +128,12 @@ async fn remove_snapshots(target: &Target, now_ms: i64) -> Fallible<Vec<Snapshot
     if expired.len() < batch(&version) {
         return Ok(Vec::new());
     }
-    for (name, reference) in version.references {
-        if name != MAIN_BRANCH {
-            let (r#ref, snapshot_id) = (name, Some(reference.snapshot_id));
-            let unchanged = TableRequirement::RefSnapshotIdMatch { r#ref, snapshot_id };
-            request.requirements.push(unchanged);
-        }
-    }
+    let others = version
+        .references
+        .iter()
+        .filter(|(name, _)| *name != MAIN_BRANCH);
+    let others = others.map(|(name, reference)| unchanged(name, Some(reference.snapshot_id)));
+    request.requirements.extend(others);
     drop(table);
     match target.catalog.update(&version.table, request).await {
         Err(error) if error.kind() == ErrorKind::CatalogCommitConflicts => Ok(Vec::new()),

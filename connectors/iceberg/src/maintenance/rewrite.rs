@@ -56,11 +56,8 @@ impl<'a> Rewriter<'a> {
         let mut fields: Vec<Field> = columns.filter_map(|field| arrow_field(field)).collect();
         if table.format_version() >= FormatVersion::V3 {
             let lineage = [row_id_field(), last_updated_sequence_number_field()];
-            fields.extend(
-                lineage
-                    .iter()
-                    .filter_map(|field| Some(arrow_field(field)?.with_nullable(true))),
-            );
+            let lineage = lineage.iter().filter_map(|field| arrow_field(field));
+            fields.extend(lineage.map(|field| field.with_nullable(true)));
         }
         Ok(Self {
             target,
@@ -78,49 +75,32 @@ impl<'a> Rewriter<'a> {
     ) -> Fallible<Rewritten> {
         let (target, layout) = (self.target, &self.target.layout);
         let mut draft = Draft::new(&self.schema, &layout.settings)?;
-        let mut inputs = Vec::new();
+        let (mut inputs, mut has_rows) = (Vec::new(), false);
         for input in group {
             let mut is_unfit = |fault: &Fault| {
                 let error = failure("compact", &target.name, &fault.0);
-                unfit.extend(
-                    error
-                        .is_fatal()
-                        .then(|| (input.url().clone(), error.to_string())),
-                );
+                if error.is_fatal() {
+                    unfit.insert(input.url().clone(), error.to_string());
+                }
                 error.is_fatal()
             };
-            let file = (input.url().as_str(), input.bytes);
-            let reader = match Rows::open(
-                &target.files,
-                file,
-                self.schema.fields(),
-                &self.needed(input),
-            )
-            .await
-            {
+            let (file, needed) = ((input.url().as_str(), input.bytes), self.needed(input));
+            let opened = Rows::open(&target.files, file, self.schema.fields(), &needed);
+            let reader = match opened.await {
                 Err(fault) if is_unfit(&fault) => continue,
                 opened => opened?,
             };
             let skipped = self.copy(input, reader, &mut draft).await;
-            inputs.push((
-                Arc::clone(input),
-                skipped.inspect_err(|fault| _ = is_unfit(fault))?,
-            ));
+            let skipped = skipped.inspect_err(|fault| _ = is_unfit(fault))?;
+            has_rows |= skipped.len() < input.rows;
+            inputs.push((Arc::clone(input), skipped));
         }
         let mut output = None;
-        if inputs
-            .iter()
-            .any(|(input, skipped)| skipped.len() < input.rows)
-        {
+        if has_rows {
             let directory = layout.directory_beside(group[0].url());
             let url = format!("{directory}/{:032x}-merged.parquet", rand::random::<u128>());
-            let finished = draft.finish(
-                url,
-                Partition::new(),
-                self.table.current_schema(),
-                &layout.settings,
-            )?;
-            output = Some(finished.upload(target.files.clone()).await?);
+            let schema = self.table.current_schema();
+            output = Some(draft.finish(url, Partition::new(), schema, target)?.await?);
         }
         Ok(Rewritten { inputs, output })
     }
@@ -145,11 +125,8 @@ impl<'a> Rewriter<'a> {
         mut reader: Rows,
         draft: &mut Draft,
     ) -> Fallible<RoaringTreemap> {
-        let deleted = self
-            .target
-            .cache
-            .deleted(input, self.contents.deletes_of(input))
-            .await?;
+        let deletes = self.contents.deletes_of(input);
+        let deleted = self.target.cache.deleted(input, deletes).await?;
         let (mut start, mut positions) = (0, deleted.clone().into_iter().peekable());
         while let Some(rows) = reader.next().await? {
             let end = start + rows.num_rows() as u64;
@@ -159,10 +136,8 @@ impl<'a> Rewriter<'a> {
                 is_live.set_bit((position - start) as usize, false);
             }
             let rows = self.with_lineage(rows, input, start)?;
-            draft.write(&filter_record_batch(
-                &rows,
-                &BooleanArray::new(is_live.finish(), None),
-            )?)?;
+            let is_live = BooleanArray::from(is_live.finish());
+            draft.write(&filter_record_batch(&rows, &is_live)?)?;
             start = end;
         }
         if start != input.rows {

@@ -12,10 +12,8 @@ const ASSUME_ROLE: &str = "org.apache.iceberg.aws.AssumeRoleAwsClientFactory";
 
 /// What applies to both the catalog and S3.
 pub(super) fn common(reader: &OptionReader<'_>) -> Result<AwsOptions> {
-    reader.refuse(
-        "aws.http-client.read-timeout",
-        "the timeouts for S3 and Glue are fixed",
-    )?;
+    let reason = "the timeouts for S3 and Glue are fixed";
+    reader.refuse("aws.http-client.read-timeout", reason)?;
     match reader.text("client.factory") {
         None => {}
         Some(ASSUME_ROLE) => _ = reader.required("client.assume-role.arn")?,
@@ -27,9 +25,8 @@ pub(super) fn common(reader: &OptionReader<'_>) -> Result<AwsOptions> {
     aws.region = region.map(str::to_owned).or(aws.region);
     aws.credentials = keys(reader, "client")?.unwrap_or(aws.credentials);
     if let Some(arn) = role("arn") {
-        aws.credentials = aws
-            .credentials
-            .assume(arn, role("session-name"), role("external-id"));
+        let (session, external_id) = (role("session-name"), role("external-id"));
+        aws.credentials = aws.credentials.assume(arn, session, external_id);
     }
     Ok(aws)
 }

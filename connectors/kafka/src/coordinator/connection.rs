@@ -59,7 +59,7 @@ impl Connection {
             renew_at: None,
         };
         connection.versions = connection.send(&ApiVersionsRequest::default(), 0)?.api_keys;
-        if let Some(sasl) = settings.security.sasl() {
+        if let Some(sasl) = &settings.security.sasl {
             connection.log_in(sasl)?;
         }
         Ok(connection)
@@ -68,7 +68,7 @@ impl Connection {
     /// Logs in again if the session is about to expire. A broker refuses that once the principal has
     /// changed, as it does with each session of EKS Pod Identity, but accepts a new connection.
     pub fn renew(&mut self, settings: &ClientSettings) -> Attempt<()> {
-        if let Some(sasl) = settings.security.sasl()
+        if let Some(sasl) = &settings.security.sasl
             && self.renew_at.is_some_and(|at| at <= Instant::now())
             && self.log_in(sasl).is_err()
         {

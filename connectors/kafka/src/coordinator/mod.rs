@@ -150,20 +150,26 @@ impl Coordinators {
 
     /// The IDs of all open transactions that the client may describe.
     pub fn list_open(&self) -> Result<BTreeSet<String>> {
-        let brokers = MetadataRequest::default().with_topics(Some(Vec::new()));
         let open = ListTransactionsRequest::default()
             .with_state_filters(vec![StrBytes::from_static_str("Ongoing")]);
         let cluster = self.settings.brokers.join(",");
         self.retry("list the transactions at", &cluster, || {
             let mut ids = BTreeSet::new();
-            for broker in self.call_any(&brokers)?.brokers {
-                let response = self.call(&format!("{}:{}", broker.host, broker.port), &open)?;
+            for (_, address) in self.cluster()? {
+                let response = self.call(&address, &open)?;
                 check(&cluster, response.error_code)?;
                 let found = response.transaction_states.iter();
                 ids.extend(found.map(|it| it.transactional_id.to_string()));
             }
             Ok(ids)
         })
+    }
+
+    /// The ID and the address of each broker.
+    fn cluster(&self) -> Attempt<impl Iterator<Item = (i32, String)> + use<>> {
+        let request = MetadataRequest::default().with_topics(Some(Vec::new()));
+        let brokers = self.call_any(&request)?.brokers.into_iter();
+        Ok(brokers.map(|broker| (broker.node_id.0, format!("{}:{}", broker.host, broker.port))))
     }
 
     fn try_describe(&self, id: &str) -> Attempt<Option<Description>> {

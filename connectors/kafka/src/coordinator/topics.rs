@@ -24,11 +24,9 @@ impl Coordinators {
             .with_name(TopicName(StrBytes::from_string(topic.to_owned())))
             .with_partition_indexes((0..partitions).collect());
         let request = DescribeProducersRequest::default().with_topics(vec![topic]);
-        let cluster = self.call_any(&MetadataRequest::default().with_topics(Some(Vec::new())));
         // Each broker answers for the partitions that it has.
-        let brokers = cluster.into_iter().flat_map(|cluster| cluster.brokers);
-        let responses = brokers
-            .flat_map(|broker| self.call(&format!("{}:{}", broker.host, broker.port), &request));
+        let brokers = self.cluster().into_iter().flatten();
+        let responses = brokers.flat_map(|(_, address)| self.call(&address, &request));
         let partitions = responses
             .flat_map(|response| response.topics)
             .flat_map(|topic| topic.partitions);
@@ -39,18 +37,13 @@ impl Coordinators {
 
     /// Whether the brokers create a topic that a producer asks for. `None` if they do not say.
     pub fn creates_topics(&self) -> Option<bool> {
-        let cluster = self
-            .call_any(&MetadataRequest::default().with_topics(Some(Vec::new())))
-            .ok()?;
-        let broker = cluster.brokers.first()?;
+        let (id, address) = self.cluster().ok()?.next()?;
         let resource = DescribeConfigsResource::default()
             .with_resource_type(BROKER)
-            .with_resource_name(StrBytes::from_string(broker.node_id.0.to_string()))
+            .with_resource_name(StrBytes::from_string(id.to_string()))
             .with_configuration_keys(Some(vec![StrBytes::from_static_str(AUTO_CREATE)]));
         let request = DescribeConfigsRequest::default().with_resources(vec![resource]);
-        let response = self
-            .call(&format!("{}:{}", broker.host, broker.port), &request)
-            .ok()?;
+        let response = self.call(&address, &request).ok()?;
         let mut configs = response.results.first()?.configs.iter();
         let config = configs.find(|config| &*config.name == AUTO_CREATE)?;
         config.value.as_deref()?.parse().ok()

@@ -11,6 +11,7 @@ use crossbeam_utils::sync::Parker;
 use parking_lot::{Mutex, MutexGuard};
 use rdkafka::Offset;
 use weir_common::clock::Clock;
+use weir_connectors_api::SourceContext;
 use weir_connectors_support::start_positions::Resolver;
 use weir_dataflow::guard::guarded;
 use weir_dataflow::{Error, Result, SlotWaker};
@@ -47,18 +48,6 @@ pub(super) struct Shared {
     /// The offsets to commit to the group. Newer ones replace them.
     pub(super) commit: Mutex<Option<Vec<Split>>>,
     pub(super) outage: Mutex<Option<String>>,
-}
-
-impl Shared {
-    pub(super) fn new(intake: Intake) -> Self {
-        Self {
-            intake: Mutex::new(intake),
-            is_stopped: AtomicBool::new(false),
-            is_resting: AtomicBool::new(false),
-            commit: Mutex::default(),
-            outage: Mutex::default(),
-        }
-    }
 }
 
 pub(super) struct Worker {
@@ -101,8 +90,7 @@ impl Worker {
         policy: FetchPolicy,
         shared: Arc<Shared>,
         parker: Parker,
-        waker: SlotWaker,
-        clock: Clock,
+        context: &SourceContext,
     ) -> Self {
         let now = Instant::now();
         Self {
@@ -111,12 +99,12 @@ impl Worker {
             policy,
             learned_brokers: Vec::new(),
             shared,
-            waker,
+            waker: context.waker.clone(),
             parker,
             discovering: None,
             measuring: None,
             measured_at: now,
-            clock,
+            clock: context.clock.clone(),
             probing: None,
             probed_at: now,
             unanswered_since: None,
@@ -401,12 +389,12 @@ impl Worker {
             _ => self.missing_since = None,
         }
         self.awaits_topics = intake.partitions.check_deleted(Instant::now())?;
-        match found.splits.is_empty() {
-            true => Ok(()),
-            false => intake
-                .partitions
-                .add(found.splits, &self.discovery.restored),
+        if found.splits.is_empty() {
+            return Ok(());
         }
+        intake
+            .partitions
+            .add(found.splits, &self.discovery.restored)
     }
 
     /// librdkafka reconnects silently, so only a request tells an outage from a quiet topic.

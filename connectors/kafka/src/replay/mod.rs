@@ -151,10 +151,7 @@ pub const TRUNCATED: &str = "the log was truncated";
 
 /// Reports that a partition lacks records.
 pub fn report(missing_input: MissingInput, split: &Split, cause: &str) -> Result<()> {
-    let (topic, partition) = (&split.topic, split.partition);
-    missing_input.report(format!(
-        "kafka: cannot replay all of topic '{topic}', partition {partition}: {cause}"
-    ))
+    missing_input.report(format!("kafka: cannot replay all of {split}: {cause}"))
 }
 
 fn is_recreated(position: &Split, limit: &Split) -> bool {

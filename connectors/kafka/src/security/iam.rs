@@ -85,7 +85,7 @@ impl Iam {
         let brokers = reader.text("properties.bootstrap.servers");
         aws.region = brokers
             .and_then(region_of)
-            .or_else(|| reader.text("aws.region").map(str::to_owned));
+            .or_else(|| reader.owned("aws.region"));
         Ok(Self { aws })
     }
 

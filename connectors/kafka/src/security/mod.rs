@@ -80,23 +80,20 @@ const MSK_PACKAGE: &str = "software.amazon.msk.auth.iam.";
 /// How connections are encrypted and authenticated.
 #[derive(Debug, Clone)]
 pub struct Security {
-    protocol: &'static str,
+    /// The value of 'security.protocol'.
+    pub protocol: &'static str,
     tls: Option<Tls>,
-    sasl: Option<Sasl>,
+    pub sasl: Option<Sasl>,
 }
+
+/// A user and the password.
+type Login = (String, String);
 
 /// A SASL mechanism with its credentials.
 #[derive(Clone)]
 pub enum Sasl {
-    Plain {
-        user: String,
-        password: String,
-    },
-    Scram {
-        hash: Hash,
-        user: String,
-        password: String,
-    },
+    Plain(Login),
+    Scram(Hash, Login),
     Bearer(Tokens),
     Kerberos(Kerberos),
 }
@@ -105,11 +102,9 @@ impl Sasl {
     /// Its name in the protocol.
     pub fn mechanism(&self) -> &'static str {
         match self {
-            Self::Plain { .. } => "PLAIN",
-            Self::Scram { hash, .. } => match hash {
-                Hash::Sha256 => "SCRAM-SHA-256",
-                Hash::Sha512 => "SCRAM-SHA-512",
-            },
+            Self::Plain(_) => "PLAIN",
+            Self::Scram(Hash::Sha256, _) => "SCRAM-SHA-256",
+            Self::Scram(Hash::Sha512, _) => "SCRAM-SHA-512",
             Self::Bearer(_) => "OAUTHBEARER",
             Self::Kerberos(_) => "GSSAPI",
         }
@@ -130,22 +125,14 @@ impl Sasl {
             }
         };
         let module = module?;
-        let login = |class: &str| -> Result<(String, String)> {
+        let login = |class: &str| -> Result<Login> {
             module.expect_class(class, mechanism)?;
             let option = |name| module.required(name).map(str::to_owned);
             Ok((option("username")?, option("password")?))
         };
-        let scram = |hash| {
-            login("ScramLoginModule").map(|(user, password)| Self::Scram {
-                hash,
-                user,
-                password,
-            })
-        };
+        let scram = |hash| login("ScramLoginModule").map(|login| Self::Scram(hash, login));
         match mechanism {
-            "PLAIN" => {
-                login("PlainLoginModule").map(|(user, password)| Self::Plain { user, password })
-            }
+            "PLAIN" => login("PlainLoginModule").map(Self::Plain),
             "SCRAM-SHA-256" => scram(Hash::Sha256),
             "SCRAM-SHA-512" => scram(Hash::Sha512),
             "GSSAPI" => Kerberos::read(reader, &module).map(Self::Kerberos),
@@ -162,7 +149,7 @@ impl Sasl {
     fn configure(&self, config: &mut ClientConfig) -> Result<()> {
         config.set("sasl.mechanism", self.mechanism());
         match self {
-            Self::Plain { user, password } | Self::Scram { user, password, .. } => {
+            Self::Plain((user, password)) | Self::Scram(_, (user, password)) => {
                 config.set("sasl.username", user);
                 config.set("sasl.password", password);
             }
@@ -200,11 +187,6 @@ impl Security {
         })
     }
 
-    /// The value of 'security.protocol'.
-    pub fn protocol(&self) -> &'static str {
-        self.protocol
-    }
-
     /// Adds the key stores and credentials to `config`. The returned file must exist until the client has been created.
     ///
     /// # Errors
@@ -224,10 +206,6 @@ impl Security {
     /// For stores that cannot be read.
     pub fn tls_connector(&self) -> Result<Option<TlsConnector>> {
         self.tls.as_ref().map(Tls::connector).transpose()
-    }
-
-    pub fn sasl(&self) -> Option<&Sasl> {
-        self.sasl.as_ref()
     }
 }
 

@@ -17,14 +17,10 @@ pub fn authenticate<E: From<Error>>(
     mut exchange: impl FnMut(&[u8]) -> Result<Vec<u8>, E>,
 ) -> Result<(), E> {
     match sasl {
-        Sasl::Plain { user, password } => {
+        Sasl::Plain((user, password)) => {
             exchange(format!("\0{user}\0{password}").as_bytes()).map(drop)
         }
-        Sasl::Scram {
-            hash,
-            user,
-            password,
-        } => {
+        Sasl::Scram(hash, (user, password)) => {
             let nonce = BASE64_STANDARD_NO_PAD.encode(rand::random::<[u8; 24]>());
             let scram = Scram::new(*hash, user, password, nonce);
             let no_scram =
@@ -35,7 +31,9 @@ pub fn authenticate<E: From<Error>>(
             last.is_confirmed(&answer).ok_or_else(|| no_scram().into())
         }
         Sasl::Bearer(tokens) => {
-            let answer = exchange(tokens.next()?.sasl_message().as_bytes())?;
+            // RFC 7628.
+            let message = format!("n,,\x01auth=Bearer {}\x01\x01", tokens.next()?.value);
+            let answer = exchange(message.as_bytes())?;
             answer.is_empty().ok_or_else(|| {
                 E::from(Error::Config(format!(
                     "kafka: SASL authentication failed: the broker rejected the token: {}",

@@ -27,13 +27,6 @@ pub struct Token {
     pub expires: SystemTime,
 }
 
-impl Token {
-    /// The client's first SASL message (RFC 7628).
-    pub fn sasl_message(&self) -> String {
-        format!("n,,\x01auth=Bearer {}\x01\x01", self.value)
-    }
-}
-
 impl From<Token> for OAuthToken {
     fn from(token: Token) -> Self {
         let expires = token.expires.duration_since(UNIX_EPOCH).unwrap_or_default();

@@ -6,6 +6,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use rdkafka::client::{ClientContext, OAuthToken};
+use rdkafka::config::RDKafkaLogLevel;
 use rdkafka::error::{KafkaError, KafkaResult, RDKafkaErrorCode as Code};
 use rdkafka::message::{DeliveryResult, Header, Message, OwnedHeaders};
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer as _, ProducerContext, PurgeConfig};
@@ -13,7 +15,7 @@ use rdkafka::{ClientConfig, TopicPartitionList};
 use weir_connectors_api::retry::Retry;
 use weir_dataflow::{Error, Result};
 
-use crate::client::{ClientEvents, delegate_client_context, producer_config};
+use crate::client::{self, ClientEvents};
 use crate::encode::Records;
 use crate::external;
 use crate::ffi::produce::{Paused, Topic, flush};
@@ -47,7 +49,24 @@ struct Deliveries {
     rejected: Mutex<Option<Rejected>>,
 }
 
-delegate_client_context!(Deliveries, events);
+impl ClientContext for Deliveries {
+    const ENABLE_REFRESH_OAUTH_TOKEN: bool = true;
+
+    fn log(&self, level: RDKafkaLogLevel, facility: &str, message: &str) {
+        self.events.log(level, facility, message);
+    }
+
+    fn error(&self, error: KafkaError, reason: &str) {
+        self.events.error(error, reason);
+    }
+
+    fn generate_oauth_token(
+        &self,
+        _: Option<&str>,
+    ) -> Result<OAuthToken, Box<dyn std::error::Error>> {
+        self.events.generate_oauth_token(None)
+    }
+}
 
 /// Whether a record failed only because another one did.
 fn is_side_effect(code: Code) -> bool {
@@ -90,11 +109,11 @@ impl Shared {
     }
 }
 
-fn config(shared: &Shared, transactional_id: Option<&str>) -> Result<ClientConfig> {
+fn config(shared: &Shared, transactional_id: Option<&str>) -> ClientConfig {
     let options = &shared.options;
     let millis = |duration: Duration| duration.as_millis().to_string();
     let mut delivery_timeout = options.send.delivery_timeout;
-    let mut config = producer_config(options)?;
+    let mut config = client::config(&options.client, &options.send.producer);
     if let Some(id) = transactional_id {
         // librdkafka requires at least a second, and no longer timeout for anything else.
         let timeout = options.transaction_timeout.max(Duration::from_secs(1));
@@ -125,7 +144,7 @@ fn config(shared: &Shared, transactional_id: Option<&str>) -> Result<ClientConfi
         .set("queue.buffering.max.messages", "0")
         .set("queue.buffering.max.kbytes", i32::MAX.to_string())
         .set("delivery.report.only.error", "true");
-    Ok(config)
+    config
 }
 
 /// Dropping it discards unsent records and leaves its transaction open.
@@ -153,7 +172,7 @@ impl Producer {
         };
         let mut producer = Self {
             paused: Vec::new(),
-            client: Arc::new(events.create(&config(shared, id.as_deref())?, context)?),
+            client: Arc::new(events.create(&config(shared, id.as_deref()), context)?),
             events,
             topics: HashMap::new(),
             id,
@@ -218,11 +237,7 @@ impl Producer {
             }
             // A busy broker learns of a new topic late, so the restart strategy applies.
             let Some(delay) = backoff.next().filter(|_| !self.is_stopped()) else {
-                return Err(external(format!(
-                    "{} does not exist at '{}'; create it first",
-                    self.describe(topic),
-                    self.shared.options.client.brokers.join(",")
-                )));
+                return Err(self.shared.options.client.lacks(&self.describe(topic)));
             };
             std::thread::sleep(delay);
         };
@@ -234,14 +249,9 @@ impl Producer {
 
     /// The topic's 'max.message.bytes', if the client may read it.
     pub fn max_batch_bytes(&self, topic: &str) -> Option<usize> {
-        topic_setting(
-            self.client.client(),
-            topic,
-            c"max.message.bytes",
-            self.timeout(),
-        )?
-        .parse()
-        .ok()
+        let (client, name) = (self.client.client(), c"max.message.bytes");
+        let bytes = topic_setting(client, topic, name, self.timeout())?;
+        bytes.parse().ok()
     }
 
     /// Keeps the records of these partitions queued until the next flush.

@@ -159,7 +159,7 @@ impl Failure {
     }
 
     /// A failure that is not an answer of the service.
-    pub(super) fn without_code(class: Class, message: String) -> Self {
+    pub fn without_code(class: Class, message: String) -> Self {
         Self {
             class,
             code: String::new(),

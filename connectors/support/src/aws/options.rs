@@ -53,7 +53,7 @@ impl AwsOptions {
         }
         // An emulator that is reached without TLS shows no certificate.
         let is_plain = endpoint.is_some_and(|endpoint| endpoint.starts_with("http://"));
-        if reader.boolean("aws.trust.all.certificates")? == Some(true) && !is_plain {
+        if reader.flag("aws.trust.all.certificates")? && !is_plain {
             return Err(Error::config(
                 "'aws.trust.all.certificates' = 'true' is not supported: set the environment \
                  variable SSL_CERT_FILE on the task managers to the CA certificate to trust",
@@ -64,7 +64,7 @@ impl AwsOptions {
         reader.choice("aws.http.protocol.version", &["HTTP1_1", "HTTP2"])?;
         Ok(Self {
             read_timeout: read_timeout(reader)?,
-            region: reader.text("aws.region").map(str::to_owned),
+            region: reader.owned("aws.region"),
             endpoint: endpoint.map(str::to_owned),
             credentials: Credentials::read(reader, "aws.credentials.provider", "aws.credentials")?,
         })

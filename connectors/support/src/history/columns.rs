@@ -32,13 +32,8 @@ impl KeyColumns {
     pub fn of(&self, rows: &RecordBatch) -> Result<Keys> {
         let mut positions = column(rows, &self.position)?.clone();
         if let DataType::Timestamp(_, zone) = positions.data_type().clone() {
-            positions = cast(
-                &cast(
-                    &positions,
-                    &DataType::Timestamp(TimeUnit::Millisecond, zone),
-                )?,
-                &DataType::Int64,
-            )?;
+            let millis = DataType::Timestamp(TimeUnit::Millisecond, zone);
+            positions = cast(&cast(&positions, &millis)?, &DataType::Int64)?;
         }
         let strict = CastOptions {
             safe: false,
@@ -61,22 +56,16 @@ impl KeyColumns {
         };
         let splits = column(rows, name)?;
         refuse_nulls(name, splits.null_count())?;
+        let values = Box::new(splits.data_type().clone());
         let splits = cast(
             splits,
-            &DataType::Dictionary(
-                Box::new(DataType::UInt32),
-                Box::new(splits.data_type().clone()),
-            ),
+            &DataType::Dictionary(Box::new(DataType::UInt32), values),
         )?;
         let splits = splits.as_dictionary::<UInt32Type>();
         let names = cast(splits.values(), &DataType::Utf8)?;
+        let names = names.as_string::<i32>().iter().flatten();
         Ok(Keys {
-            names: names
-                .as_string::<i32>()
-                .iter()
-                .flatten()
-                .map(str::to_owned)
-                .collect(),
+            names: names.map(str::to_owned).collect(),
             splits: splits.keys().values().to_vec(),
             positions,
         })

@@ -24,7 +24,6 @@ use crate::io_thread::Outlet;
 use crate::missing_input::MissingInput;
 
 const NAP: Duration = Duration::from_millis(50);
-const SORT_BYTES: std::ops::RangeInclusive<usize> = 8 << 20..=64 << 20;
 /// More than a stream ever has. A wrong column must not fill the memory.
 const SPLITS_MAX: usize = 1 << 20;
 
@@ -60,23 +59,15 @@ pub(super) struct Load<'a> {
     is_whole: bool,
 }
 
-fn closed() -> Error {
-    Error::Internal("the reader of a history was closed".to_owned())
-}
-
 impl<'a> Load<'a> {
     pub fn new(table: &'a Table, restored: Positions, outlet: &'a Outlet<Event>) -> Result<Self> {
-        let replay = table.context.replay.as_ref();
         let positions = |positions: &v1::SourcePositions| table.positions(&positions.items);
-        let first = replay
-            .and_then(|replay| replay.first_positions.as_ref())
-            .filter(|_| table.is_dense());
-        let limits = replay
-            .and_then(|replay| replay.limit.as_ref())
-            .filter(|_| !table.is_by_time());
+        let replay = table.replay().filter(|_| !table.is_by_time());
+        let first = replay.and_then(|replay| replay.first_positions.as_ref());
+        let limits = replay.and_then(|replay| replay.limit.as_ref());
         let limits = limits.map(positions).transpose()?;
         let mut origins = Positions::new();
-        if let Some((first, limits)) = first.zip(limits.as_ref()) {
+        if let Some((first, limits)) = first.zip(limits.as_ref()).filter(|_| table.is_dense()) {
             // A partition that has appeared later was read from its beginning.
             origins.extend(limits.keys().map(|name| (name.clone(), Position::ZERO)));
             origins.extend(positions(first)?);
@@ -90,12 +81,7 @@ impl<'a> Load<'a> {
             restored,
             origins,
             limits,
-            sorter: Sorter::new(
-                table
-                    .context
-                    .buffer_bytes
-                    .clamp(*SORT_BYTES.start(), *SORT_BYTES.end()),
-            )?,
+            sorter: Sorter::new(table.context.buffer_bytes.clamp(8 << 20, 64 << 20))?,
             is_whole: false,
         })
     }
@@ -105,22 +91,18 @@ impl<'a> Load<'a> {
         for name in self.restored.clone().keys() {
             self.number(name);
         }
-        if self
-            .splits
-            .iter()
-            .any(|split| !split.is_dense || split.is_compacted() || !split.can_switch())
-        {
+        let needs_archive =
+            |split: &Split| !split.is_dense || split.is_compacted() || !split.can_switch();
+        if self.splits.iter().any(needs_archive) {
             self.sort()?;
             self.check_origins()?;
         }
         let mut unfinished = BTreeSet::from_iter(0..self.splits.len());
         loop {
             self.check_gaps()?;
-            let splits = self
-                .splits
-                .iter()
-                .map(|split| (split.name.clone(), split.first()));
-            self.send(Event::Splits(splits.collect()))?;
+            let start = |split: &Split| (split.name.clone(), split.first());
+            self.outlet
+                .send(Event::Splits(self.splits.iter().map(start).collect()))?;
             if !self.emit(unfinished, preferred)? {
                 break;
             }
@@ -134,16 +116,11 @@ impl<'a> Load<'a> {
                 .collect();
         }
         let next = |split: &Split| {
-            Some((
-                split.name.clone(),
-                split.next.or(split.oldest().filter(|_| split.is_dense))?,
-            ))
+            let next = split.next.or(split.oldest().filter(|_| split.is_dense))?;
+            Some((split.name.clone(), next))
         };
-        self.send(Event::Switch(self.splits.iter().filter_map(next).collect()))
-    }
-
-    fn send(&self, event: Event) -> Result<()> {
-        self.outlet.send(event).map_err(|_| closed())
+        self.outlet
+            .send(Event::Switch(self.splits.iter().filter_map(next).collect()))
     }
 
     /// The number of a split that this subtask has to load.
@@ -153,27 +130,15 @@ impl<'a> Load<'a> {
         }
         let number = self.table.owns(name).then_some(self.splits.len());
         self.numbers.insert(name.to_owned(), number);
-        let repeats_input = self
-            .table
-            .context
-            .replay
-            .as_ref()
-            .is_some_and(|replay| replay.repeats_input);
-        self.splits.extend(number.map(|_| {
-            Split {
-                name: name.to_owned(),
-                next: self
-                    .restored
-                    .get(name)
-                    .or(self.origins.get(name).filter(|_| repeats_input))
-                    .copied(),
-                limit: self
-                    .limits
-                    .as_ref()
-                    .map(|limits| limits.get(name).copied().unwrap_or_default()),
-                is_dense: self.table.is_dense(),
-                ..Split::default()
-            }
+        let replay = self.table.replay().filter(|replay| replay.repeats_input);
+        let origin = replay.and(self.origins.get(name));
+        let limits = self.limits.as_ref();
+        self.splits.extend(number.map(|_| Split {
+            name: name.to_owned(),
+            next: self.restored.get(name).or(origin).copied(),
+            limit: limits.map(|limits| limits.get(name).copied().unwrap_or_default()),
+            is_dense: self.table.is_dense(),
+            ..Split::default()
         }));
         number
     }
@@ -181,10 +146,8 @@ impl<'a> Load<'a> {
     fn look_at_stream(&mut self) -> Result<()> {
         let mut logs = self.table.logs()?;
         if self.table.is_by_time() {
-            let (times, is_whole) = (
-                self.first_times()?.into_iter(),
-                logs.iter().all(|log| log.is_whole),
-            );
+            let times = self.first_times()?.into_iter();
+            let is_whole = logs.iter().all(|log| log.is_whole);
             // A split that begins later may have lost records.
             let oldest = if is_whole { times.min() } else { times.max() };
             logs = vec![Log {
@@ -217,30 +180,18 @@ impl<'a> Load<'a> {
         context.info.row_problems =
             RowProblems::default().with_dead_letters(v1::DeadLetters::DroppedAndFailed);
         let problems = context.info.row_problems.clone();
-        poll(
-            table.open_stream(context)?,
-            &parker,
-            self.outlet,
-            |reader, rows| {
-                problems.take_dead_letters();
-                if let Some((split, batch)) = rows
-                    && let Some(time) = table
-                        .stream_keys()
-                        .of(batch.data())?
-                        .positions
-                        .iter()
-                        .flatten()
-                        .next()
-                {
+        let stream = table.open_stream(context)?;
+        poll(stream, &parker, self.outlet, |reader, rows| {
+            problems.take_dead_letters();
+            if let Some((split, batch)) = rows {
+                let keys = table.stream_keys().of(batch.data())?;
+                if let Some(time) = keys.positions.iter().flatten().next() {
                     times.entry(split).or_insert(time);
                 }
-                Ok(reader.is_discovering()
-                    || reader
-                        .backlogged_splits()
-                        .iter()
-                        .any(|split| !times.contains_key(split)))
-            },
-        )?;
+            }
+            let mut backlogged = reader.backlogged_splits().iter();
+            Ok(reader.is_discovering() || backlogged.any(|split| !times.contains_key(split)))
+        })?;
         Ok(times.into_values().collect())
     }
 
@@ -282,11 +233,8 @@ impl<'a> Load<'a> {
         let table = self.table;
         let keys = table.archive_keys.of(rows)?;
         refuse_nulls(&table.archive_keys.position, keys.positions.null_count())?;
-        for name in keys
-            .names
-            .iter()
-            .filter(|name| !table.is_by_time() && !self.numbers.contains_key(*name))
-        {
+        let is_new = |name: &&String| !table.is_by_time() && !self.numbers.contains_key(*name);
+        for name in keys.names.iter().filter(is_new) {
             if table.is_dense()
                 || !name.starts_with(table.stream.split_prefix)
                 || self.numbers.len() > SPLITS_MAX
@@ -309,10 +257,8 @@ impl<'a> Load<'a> {
             *archived = archived.start.min(position)..archived.end.max(position + Position::ONE);
             kept.extend((split.next <= Some(position)).then_some((row, number)));
         }
-        let (read, mut columns) = (
-            &table.context.schema,
-            vec![Arc::new(keys.positions) as ArrayRef],
-        );
+        let read = &table.context.schema;
+        let mut columns = vec![Arc::new(keys.positions) as ArrayRef];
         for field in read.fields() {
             columns.push(match field.name().as_str() {
                 RECORD_TIME_COLUMN => new_null_array(field.data_type(), rows.num_rows()),
@@ -320,12 +266,9 @@ impl<'a> Load<'a> {
             });
         }
         if self.is_whole {
-            let others = rows.schema_ref().fields().iter().zip(rows.columns());
-            columns.extend(
-                others
-                    .filter(|(field, _)| read.index_of(field.name()).is_err())
-                    .map(|(_, values)| values.clone()),
-            );
+            let all = rows.schema_ref().fields().iter().zip(rows.columns());
+            let others = all.filter(|(field, _)| read.index_of(field.name()).is_err());
+            columns.extend(others.map(|(_, values)| values.clone()));
         }
         let columns = columns.into_iter().map(|values| ("", values, true));
         self.sorter
@@ -335,14 +278,12 @@ impl<'a> Load<'a> {
     /// A replay needs all that the application has read.
     fn check_origins(&self) -> Result<()> {
         let table = self.table;
-        let first = BTreeMap::from_iter(
-            self.splits
-                .iter()
-                .filter_map(|split| Some((&split.name, split.first()?))),
-        );
+        let splits = self.splits.iter();
+        let first =
+            BTreeMap::from_iter(splits.filter_map(|split| Some((&split.name, split.first()?))));
         for (name, origin) in self.origins.iter().filter(|(name, _)| table.owns(name)) {
             let is_lost = first.get(name).is_none_or(|first| first > origin);
-            if let Some(replay) = table.context.replay.as_ref().filter(|_| is_lost) {
+            if let Some(replay) = table.replay().filter(|_| is_lost) {
                 MissingInput::of(replay).report(format!(
                     "the application has read table '{}' from {} on, which neither the stream nor its history '{}' has",
                     table.spec.table, table.describe(name, *origin), table.archive.table
@@ -362,10 +303,8 @@ impl<'a> Load<'a> {
     fn check_gaps(&self) -> Result<()> {
         let table = self.table;
         for split in &self.splits {
-            if let Some((archived, end)) = split
-                .archived
-                .as_ref()
-                .zip(split.log.as_ref().and_then(|log| log.end))
+            if let Some(archived) = &split.archived
+                && let Some(Log { end: Some(end), .. }) = split.log
                 && archived.end > end
             {
                 return Err(Error::Config(table.refusal(format!(
@@ -386,12 +325,11 @@ impl<'a> Load<'a> {
         let mut order = Vec::from_iter(unfinished.iter().copied());
         order.sort_by(|left, right| self.splits[*right].name.cmp(&self.splits[*left].name));
         while let Some(&lowest) = order.last() {
-            let number = unfinished
-                .get(&preferred.load(Ordering::Relaxed))
-                .map_or(lowest, |number| *number);
+            let preferred = unfinished.get(&preferred.load(Ordering::Relaxed));
+            let number = *preferred.unwrap_or(&lowest);
             if let Some(rows) = self.next_rows(number)? {
                 has_emitted = true;
-                self.send(rows)?;
+                self.outlet.send(rows)?;
                 continue;
             }
             unfinished.remove(&number);
@@ -414,7 +352,7 @@ impl<'a> Load<'a> {
                 }
                 _ => Event::Finished(number),
             };
-            self.send(event)?;
+            self.outlet.send(event)?;
         }
         Ok(has_emitted)
     }
@@ -422,22 +360,17 @@ impl<'a> Load<'a> {
     fn next_rows(&mut self, number: usize) -> Result<Option<Event>> {
         let (table, split) = (self.table, &mut self.splits[number]);
         let rows = self.sorter.first(number, split.wanted())?;
-        let found = rows
-            .as_ref()
-            .map_or(split.wanted().end, |rows| positions(rows)[0]);
-        split
-            .hole_before(found)
-            .map_or(Ok(()), |gap| table.report(&split.name, &gap))?;
-        let count = rows
-            .as_ref()
-            .map_or(0, |rows| split.consecutive(positions(rows)));
+        let found = rows.as_ref().map_or(&[][..], positions);
+        let first = found.first().copied().unwrap_or(split.wanted().end);
+        if let Some(gap) = split.hole_before(first) {
+            table.report(&split.name, &gap)?;
+        }
+        let count = split.consecutive(found);
         let Some(rows) = rows.filter(|_| count > 0) else {
             return Ok(None);
         };
-        let (next, mut rows) = (
-            positions(&rows)[count - 1] + Position::ONE,
-            rows.slice(0, count),
-        );
+        let next = positions(&rows)[count - 1] + Position::ONE;
+        let mut rows = rows.slice(0, count);
         // An at-least-once writer repeats rows. Only the other columns tell those from the rows of one record, such as a JSON array.
         if table.deduplicates != Some(false)
             && let Some(unique) = distinct(&rows)?
@@ -458,14 +391,9 @@ impl<'a> Load<'a> {
         }
         split.next = Some(next);
         let name = table.record_split(&split.name);
-        let skipped = table
-            .spec
-            .skipped_records
-            .iter()
-            .filter(|record| record.split == name);
-        let skipped: Vec<Position> = skipped
-            .filter_map(|record| record.offset.parse().ok())
-            .collect();
+        let skipped = table.spec.skipped_records.iter();
+        let skipped = skipped.filter(|record| record.split == name);
+        let skipped: Vec<Position> = skipped.flat_map(|record| record.offset.parse()).collect();
         if !skipped.is_empty() {
             let is_kept = positions(&rows)
                 .iter()
@@ -484,9 +412,7 @@ fn poll(
     mut take: impl FnMut(&dyn SourceReader, Option<(u32, Batch)>) -> Result<bool>,
 ) -> Result<()> {
     let mut step = || {
-        if outlet.is_closed() {
-            return Err(closed());
-        }
+        outlet.check()?;
         match reader.poll()? {
             SourceEvent::Batch { split, batch } => take(reader.as_ref(), Some((split, batch))),
             SourceEvent::EndOfData => Ok(false),

@@ -60,12 +60,9 @@ pub(super) fn open(mut table: Table) -> Result<Box<dyn SourceReader>> {
     if state.only_reader.is_some() {
         if context.info.subtask > 0 {
             let columns = decode_schema(&table.spec.table_schema)?;
-            let description = table.connectors.describe_source(
-                &table.spec.connector,
-                &table.spec.options,
-                &columns,
-                &[],
-            )?;
+            let (connectors, spec) = (table.connectors, &table.spec);
+            let description =
+                connectors.describe_source(&spec.connector, &spec.options, &columns, &[])?;
             return Ok(Box::new(Idle {
                 is_bounded: description.bounded,
                 is_replay: context.replay.is_some(),
@@ -174,18 +171,10 @@ impl HistoryReader {
     }
 
     fn start_load(&mut self) -> Result<()> {
-        let (table, next, preferred) = (
-            Arc::clone(&self.table),
-            self.state.next.clone(),
-            Arc::clone(&self.preferred),
-        );
+        let (table, preferred) = (Arc::clone(&self.table), Arc::clone(&self.preferred));
+        let (next, waker) = (self.state.next.clone(), table.context.waker.clone());
         let work = move |outlet: &_| Load::new(&table, next, outlet)?.run(&preferred);
-        self.load = Some(Producer::spawn(
-            "weir-history",
-            QUEUE,
-            self.table.context.waker.clone(),
-            work,
-        )?);
+        self.load = Some(Producer::spawn("weir-history", QUEUE, waker, work)?);
         (self.state.is_loading, self.names, self.has_stream_splits) = (true, None, false);
         Ok(())
     }
@@ -211,6 +200,10 @@ impl HistoryReader {
         stream.close();
         self.state.next = next;
         self.start_load()
+    }
+
+    fn stream(&self) -> Option<&dyn SourceReader> {
+        self.stream.as_deref()
     }
 
     fn name(&self, split: usize) -> Option<&String> {
@@ -240,11 +233,7 @@ impl HistoryReader {
                 self.names = Some(splits.into_iter().map(|(name, _)| name).collect());
             }
             Event::Rows(split, rows, next) => {
-                let columns = rows.columns()[1..=self.table.context.schema.fields().len()].to_vec();
-                let batch = Batch::inserts(RecordBatch::try_new(
-                    Arc::clone(&self.table.context.schema),
-                    columns,
-                )?);
+                let batch = self.table.batch(&rows.columns()[1..])?;
                 let rows_max = batch.num_rows() * BATCH_BYTES / batch.data_bytes().max(1);
                 self.open.insert(FIRST_SPLIT + split as u32);
                 self.remainder = Some(Remainder {
@@ -330,22 +319,13 @@ impl HistoryReader {
             };
             let seen = Vec::from_iter(keys.names.iter().map(seen));
             let rows = keys.splits.iter().zip(&keys.positions);
-            let is_seen = rows.map(|(split, position)| {
-                seen[*split as usize]
-                    .as_ref()
-                    .zip(position)
-                    .is_some_and(|(seen, position)| seen.contains(&position))
+            let is_new = rows.map(|(split, position)| {
+                let both = seen[*split as usize].as_ref().zip(position);
+                both.is_none_or(|(seen, position)| !seen.contains(&position))
             });
-            batch = batch.filter(&BooleanArray::from(Vec::from_iter(
-                is_seen.map(|is_seen| !is_seen),
-            )))?;
+            batch = batch.filter(&BooleanArray::from(Vec::from_iter(is_new)))?;
         }
-        let schema = &table.context.schema;
-        let columns = batch.data().columns()[..schema.fields().len()].to_vec();
-        Ok(Batch::inserts(RecordBatch::try_new(
-            Arc::clone(schema),
-            columns,
-        )?))
+        table.batch(batch.data().columns())
     }
 }
 
@@ -402,11 +382,7 @@ impl SourceReader for HistoryReader {
     }
 
     fn has_remainder(&self) -> bool {
-        self.remainder.is_some()
-            || self
-                .stream
-                .as_ref()
-                .is_some_and(|stream| stream.has_remainder())
+        self.remainder.is_some() || self.stream().is_some_and(SourceReader::has_remainder)
     }
 
     fn snapshot(&mut self, checkpoint_id: u64) -> Result<Vec<Bytes>> {
@@ -425,11 +401,8 @@ impl SourceReader for HistoryReader {
     }
 
     fn is_discovering(&self) -> bool {
-        self.names.is_none()
-            || self
-                .stream
-                .as_ref()
-                .map_or(self.open.is_empty(), |stream| stream.is_discovering())
+        let of_stream = self.stream().map(SourceReader::is_discovering);
+        self.names.is_none() || of_stream.unwrap_or(self.open.is_empty())
     }
 
     fn has_queued_splits(&self) -> bool {
@@ -469,15 +442,11 @@ impl SourceReader for HistoryReader {
     }
 
     fn has_caught_up(&self) -> bool {
-        self.stream
-            .as_ref()
-            .is_some_and(|stream| stream.has_caught_up())
+        self.stream().is_some_and(SourceReader::has_caught_up)
     }
 
     fn has_reached_limit(&self) -> bool {
-        self.stream
-            .as_ref()
-            .is_some_and(|stream| stream.has_reached_limit())
+        self.stream().is_some_and(SourceReader::has_reached_limit)
     }
 
     fn close(&mut self) {

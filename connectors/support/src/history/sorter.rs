@@ -98,10 +98,8 @@ impl Sorter {
     }
 
     fn spill(&mut self) -> Result<()> {
-        let (owned, bytes) = (
-            std::mem::take(&mut self.batches),
-            std::mem::take(&mut self.bytes),
-        );
+        let owned = std::mem::take(&mut self.batches);
+        let bytes = std::mem::take(&mut self.bytes);
         let batches = Vec::from_iter(&owned);
         let rows: usize = owned.iter().map(RecordBatch::num_rows).sum();
         let block_rows = (rows * BLOCK_BYTES / bytes.max(1)).max(1);
@@ -112,11 +110,8 @@ impl Sorter {
             sort(&batches, &mut places);
             for places in places.chunks(block_rows) {
                 let rows = interleave_record_batch(&batches, places)?;
-                let mut writer = StreamWriter::try_new_with_options(
-                    Vec::new(),
-                    rows.schema_ref(),
-                    options.clone(),
-                )?;
+                let (schema, options) = (rows.schema_ref(), options.clone());
+                let mut writer = StreamWriter::try_new_with_options(Vec::new(), schema, options)?;
                 writer.write(&rows)?;
                 let encoded = writer.into_inner()?;
                 self.file.write_all(&encoded).map_err(failed)?;
@@ -148,11 +143,8 @@ impl Sorter {
             return Ok(None);
         };
         loop {
-            let unread = queue
-                .blocks
-                .last()
-                .map(|block| block.first)
-                .filter(|first| *first < wanted.end);
+            let unread = queue.blocks.last().map(|block| block.first);
+            let unread = unread.filter(|first| *first < wanted.end);
             if let Some(merged) = &mut queue.merged {
                 let before = |end| positions(merged).partition_point(|position| *position < end);
                 let (start, end) = (before(wanted.start), before(unread.unwrap_or(wanted.end)));
@@ -188,11 +180,10 @@ impl Queue {
             return Ok(only.clone());
         }
         let batches = Vec::from_iter(&owned);
-        let places = owned
-            .iter()
-            .enumerate()
-            .flat_map(|(batch, rows)| (0..rows.num_rows()).map(move |row| (batch, row)));
-        let mut places = Vec::from_iter(places);
+        let mut places = Vec::new();
+        for (batch, rows) in owned.iter().enumerate() {
+            places.extend((0..rows.num_rows()).map(|row| (batch, row)));
+        }
         sort(&batches, &mut places);
         Ok(interleave_record_batch(&batches, &places)?)
     }
@@ -206,12 +197,8 @@ pub(super) fn distinct(rows: &RecordBatch) -> Result<Option<RecordBatch>> {
     let columns = Vec::from_iter(1..rows.num_columns());
     let values = KeyEncoder::new(&rows.schema(), &columns)?.encode_batch(rows)?;
     let mut seen = HashSet::new();
-    let is_new = Vec::from_iter(
-        positions(rows)
-            .iter()
-            .zip(values.iter())
-            .map(|row| seen.insert(row)),
-    );
+    let keys = positions(rows).iter().zip(values.iter());
+    let is_new = Vec::from_iter(keys.map(|key| seen.insert(key)));
     let unique = filter_record_batch(rows, &BooleanArray::from(is_new))?;
     Ok((unique.num_rows() < rows.num_rows()).then_some(unique))
 }

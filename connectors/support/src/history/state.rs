@@ -66,11 +66,8 @@ mod positions {
         positions: &Positions,
         serializer: S,
     ) -> Result<S::Ok, S::Error> {
-        serializer.collect_map(
-            positions
-                .iter()
-                .map(|(split, position)| (split, position.to_string())),
-        )
+        let texts = positions.iter().map(|(split, at)| (split, at.to_string()));
+        serializer.collect_map(texts)
     }
 
     pub fn deserialize<'de, D: serde::Deserializer<'de>>(

@@ -127,10 +127,8 @@ impl Split {
         }) {
             return Some(Gap::Pruned(next));
         }
-        let (log, end) = (
-            self.log.as_ref()?,
-            self.archived.as_ref().map(|archived| archived.end),
-        );
+        let log = self.log.as_ref()?;
+        let end = self.archived.as_ref().map(|archived| archived.end);
         let has_gap = match (end, log.oldest) {
             // The last offset of a transaction is its marker. Any other that has expired may be a record that was not archived yet.
             (Some(end), Some(_)) if log.has_markers && log.oldest == log.end => {
@@ -157,21 +155,14 @@ impl Split {
         let Some(oldest) = self.oldest().filter(|_| self.is_dense) else {
             return positions.len();
         };
-        if self
-            .next
-            .zip(positions.first())
-            .is_some_and(|(next, first)| *first > next.max(oldest))
-        {
+        let both = self.next.zip(positions.first());
+        if both.is_some_and(|(next, first)| *first > next.max(oldest)) {
             return 0;
         }
-        let markers = self.markers();
+        let (none, markers) = (Position::ZERO, self.markers());
         let hole = positions.array_windows().position(|&[last, found]| {
-            found - last - Position::ONE
-                > if found > oldest {
-                    Position::ZERO
-                } else {
-                    markers
-                }
+            let allowed = if found > oldest { none } else { markers };
+            found - last - Position::ONE > allowed
         });
         hole.map_or(positions.len(), |last| last + 1)
     }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use arrow::array::{ArrayRef, RecordBatch};
 use arrow::datatypes::{DataType, Field, FieldRef, Schema};
 use arrow::temporal_conversions::timestamp_ms_to_datetime;
 use bytes::Bytes;
@@ -9,7 +10,7 @@ use weir_connectors_api::history::{ALLOW_GAPS, HistoryOptions, Placement, REFUSA
 use weir_connectors_api::{ConnectorRegistry, OptionReader, SourceContext};
 use weir_dataflow::schema::{decode_schema, encode_schema};
 use weir_dataflow::types::METADATA_KEY;
-use weir_dataflow::{Error, OperatorInfo, Result, SlotWaker, SourceReader};
+use weir_dataflow::{Batch, Error, OperatorInfo, Result, SlotWaker, SourceReader};
 use weir_proto::v1;
 use weir_proto::v1::source_replay::Start;
 
@@ -82,15 +83,17 @@ impl Table {
         })
     }
 
+    pub fn replay(&self) -> Option<&v1::SourceReplay> {
+        self.context.replay.as_ref()
+    }
+
     pub fn is_by_time(&self) -> bool {
         self.archive_keys.split.is_none()
     }
 
     fn partitions(&self) -> Option<&Partitions> {
-        self.stream
-            .partitions
-            .as_ref()
-            .filter(|_| !self.is_by_time())
+        let partitions = self.stream.partitions.as_ref();
+        partitions.filter(|_| !self.is_by_time())
     }
 
     /// Whether positions are the consecutive offsets of partitions.
@@ -109,11 +112,7 @@ impl Table {
 
     /// What the application had recorded at the limit of a replay, if that is about the same kind of positions.
     pub fn recorded(&self) -> Result<Option<State>> {
-        let limit = self
-            .context
-            .replay
-            .as_ref()
-            .and_then(|replay| replay.limit.as_ref());
+        let limit = self.replay().and_then(|replay| replay.limit.as_ref());
         let state = State::read(limit.map_or(&[], |limit| &limit.items))?;
         if state.as_ref().is_some_and(|state| !state.is_finished()) {
             let cause = "the running version is still reading it; backfill when that has caught up with the stream";
@@ -139,6 +138,13 @@ impl Table {
             split: Some(split),
             position,
         }
+    }
+
+    /// Of the first columns, which are those that the query reads.
+    pub fn batch(&self, columns: &[ArrayRef]) -> Result<Batch> {
+        let schema = Arc::clone(&self.context.schema);
+        let columns = columns[..schema.fields().len()].to_vec();
+        Ok(Batch::inserts(RecordBatch::try_new(schema, columns)?))
     }
 
     /// The stream as if the table had no history.
@@ -167,21 +173,16 @@ impl Table {
             None => {
                 let mut fields = context.schema.fields().to_vec();
                 for (name, key) in STREAM_KEYS.into_iter().zip(self.stream.metadata) {
-                    let field = Field::new(name, DataType::Utf8, true);
-                    fields.push(
-                        field
-                            .with_metadata([(METADATA_KEY.to_owned(), key.to_owned())])
-                            .into(),
-                    );
+                    let metadata = [(METADATA_KEY.to_owned(), key.to_owned())];
+                    let field = Field::new(name, DataType::Utf8, true).with_metadata(metadata);
+                    fields.push(field.into());
                 }
                 context.schema = Arc::new(Schema::new(fields));
                 spec.read_schema = encode_schema(&context.schema);
             }
         }
-        if let Some(replay) = context
-            .replay
-            .as_mut()
-            .filter(|replay| replay.limit.is_some())
+        if let Some(replay) = &mut context.replay
+            && replay.limit.is_some()
         {
             replay.set_start(start);
         }
@@ -222,31 +223,22 @@ impl Table {
                 .then(|| Field::clone(field)),
         };
         let all = decode_schema(&self.archive.read_schema)?;
-        let schema = Arc::new(Schema::new(Vec::from_iter(
-            all.fields().iter().filter_map(wanted),
-        )));
+        let fields = Vec::from_iter(all.fields().iter().filter_map(wanted));
+        let schema = Arc::new(Schema::new(fields));
         let spec = v1::Source {
             read_schema: encode_schema(&schema),
             ..self.archive.clone()
         };
-        self.connectors.open_source(
-            &spec,
-            SourceContext {
-                schema,
-                ..self.side_context(waker)
-            },
-        )
+        let mut context = self.side_context(waker);
+        context.schema = schema;
+        self.connectors.open_source(&spec, context)
     }
 
     /// Blocks.
     pub fn logs(&self) -> Result<Vec<Log>> {
-        let spec =
-            self.connectors
-                .resolved(&self.spec, &self.context.access, &self.context.info)?;
-        (self.stream.logs)(
-            &OptionReader::new(&spec.connector, &spec.options),
-            &self.context,
-        )
+        let (connectors, context) = (self.connectors, &self.context);
+        let spec = connectors.resolved(&self.spec, &context.access, &context.info)?;
+        (self.stream.logs)(&OptionReader::new(&spec.connector, &spec.options), context)
     }
 
     /// As [`v1::RecordPosition`] names a split.
@@ -264,14 +256,9 @@ impl Table {
         if !self.is_by_time() {
             return format!("{position_term} {position} of {split_term} {split}");
         }
-        let time = position
-            .to_i128()
-            .and_then(|ms| timestamp_ms_to_datetime(ms.try_into().ok()?));
-        format!(
-            "{} = {}",
-            self.archive_keys.position,
-            time.unwrap_or_default()
-        )
+        let ms = position.to_i128().and_then(|ms| ms.try_into().ok());
+        let time = ms.and_then(timestamp_ms_to_datetime).unwrap_or_default();
+        format!("{} = {time}", self.archive_keys.position)
     }
 
     pub fn refusal(&self, cause: impl std::fmt::Display) -> String {
@@ -288,30 +275,24 @@ impl Table {
         } else {
             format!(" of {} {split}", self.stream.terms[0])
         };
+        let at = |position: &Position| self.describe(split, *position);
         let cause = match gap {
-            Gap::BeforeStream(last, oldest) => format!(
-                "{}, but the stream {}",
-                last.map_or(format!("has no rows{whole}"), |last| format!(
-                    "ends at {}",
-                    self.describe(split, last)
-                )),
-                oldest.map_or(format!("has no records{whole} left"), |oldest| format!(
-                    "begins at {}",
-                    self.describe(split, oldest)
-                )),
-            ),
-            Gap::Pruned(next) => format!(
-                "no longer has the records from {} on",
-                self.describe(split, *next)
-            ),
+            Gap::BeforeStream(last, oldest) => {
+                let last = last.map(|last| format!("ends at {}", at(&last)));
+                let oldest = oldest.map(|oldest| format!("begins at {}", at(&oldest)));
+                let archive = last.unwrap_or(format!("has no rows{whole}"));
+                let stream = oldest.unwrap_or(format!("has no records{whole} left"));
+                format!("{archive}, but the stream {stream}")
+            }
+            Gap::Pruned(next) => format!("no longer has the records from {} on", at(next)),
             Gap::Compacted(next) => format!(
                 "lacks the records from {} on, which compaction may have removed from the topic",
-                self.describe(split, *next)
+                at(next)
             ),
             Gap::Within(missing) => format!(
                 "lacks the records from {} to {}, which the stream may no longer have",
-                self.describe(split, missing.start),
-                self.describe(split, missing.end - Position::ONE)
+                at(&missing.start),
+                at(&(missing.end - Position::ONE))
             ),
         };
         let cause = self.refusal(format!("there is a gap, because the archive {cause}"));

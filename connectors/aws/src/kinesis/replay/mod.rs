@@ -42,17 +42,14 @@ impl Replay {
         streams: &[Stream],
         now_ms: i64,
     ) -> Result<Vec<Self>> {
-        let decode = |positions: &Option<v1::SourcePositions>| {
-            let items = positions
+        let [first, last] = [&replay.first_positions, &replay.limit].map(|positions| {
+            positions
                 .as_ref()
-                .map(|positions| positions.items.as_slice());
-            state::decode(connector, streams, items.unwrap_or_default())
-        };
-        let positions = decode(&replay.first_positions)?
-            .into_iter()
-            .zip(decode(&replay.limit)?);
-        let limit = replay.limit.as_ref().map(|limit| limit.items.as_slice());
-        let first_records = state::first_records(connector, streams, limit.unwrap_or_default())?;
+                .map_or(&[][..], |positions| &positions.items)
+        });
+        let decode = |items| state::decode(connector, streams, items);
+        let positions = decode(first)?.into_iter().zip(decode(last)?);
+        let first_records = state::first_records(connector, streams, last)?;
         let replays = streams.iter().zip(positions).zip(first_records).map(
             |((stream, (first_positions, limit)), oldest)| Self {
                 stream: stream.shown_among(streams).to_owned(),

@@ -20,7 +20,7 @@ use weir_connectors_support::quiet::QuietPeriod;
 use weir_dataflow::{Error, Result, SlotWaker};
 
 use self::quiet::Inquiry;
-use super::client::{Attempts, Kinesis, OUTAGE, Shards};
+use super::client::{Attempts, Kinesis, OUTAGE};
 use super::expiry::{Expiry, MIN_RETENTION_MS, Progress};
 use super::first_record::FirstRecord;
 use super::frontier::{Position, Shard, Slice};
@@ -299,7 +299,7 @@ impl ShardReader {
 
     async fn listed(&self) -> Result<Option<types::Shard>> {
         let Reading { stream, shard, .. } = &self.reading;
-        let all = self.shared.kinesis.shards(stream, &Shards::All).await?;
+        let all = self.shared.kinesis.shards(stream, None).await?;
         Ok(all.into_iter().find(|listed| listed.shard_id == shard.id))
     }
 

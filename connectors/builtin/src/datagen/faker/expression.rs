@@ -1,6 +1,5 @@
 //! `#{Name.firstName} bought #{number.numberBetween '1','9'} apples`: texts with calls in them, as Datafaker's expressions are written.
 
-use rand::RngExt;
 use rand::rngs::SmallRng;
 
 use super::providers::{Provider, find};
@@ -75,14 +74,6 @@ fn call(text: &str) -> Result<Provider, String> {
         rest = behind.strip_prefix(',').unwrap_or(behind).trim();
     }
     find(name, &arguments)
-}
-
-/// One of several.
-pub(super) fn one_of<'a, T>(random: &mut SmallRng, choices: &'a [T]) -> Option<&'a T> {
-    match choices.len() {
-        0 => None,
-        number => choices.get(random.random_range(0..number)),
-    }
 }
 
 #[cfg(test)]

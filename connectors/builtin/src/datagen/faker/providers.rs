@@ -6,9 +6,9 @@ use chrono::DateTime;
 use rand::RngExt;
 use rand::distr::Distribution;
 use rand::rngs::SmallRng;
+use rand::seq::IndexedRandom as _;
 use weir_connectors_api::options::nearest;
 
-use super::expression::one_of;
 use super::words::WORDS;
 
 /// Gives a value from random numbers and the clock, in milliseconds.
@@ -154,7 +154,7 @@ fn with_arguments(name: &str, arguments: &[String]) -> Option<Provider> {
         "options.option" if arguments.is_empty() => return None,
         "options.option" => {
             let texts = arguments.to_vec();
-            Arc::new(move |random, _| one_of(random, &texts).cloned().unwrap_or_default())
+            Arc::new(move |random, _| texts.choose(random).cloned().unwrap_or_default())
         }
         "regexify" => {
             let pattern = rand_regex::Regex::compile(&one()?, 10).ok()?;
@@ -225,10 +225,7 @@ fn with_arguments(name: &str, arguments: &[String]) -> Option<Provider> {
 
 fn word(random: &mut SmallRng, words: &str) -> String {
     let words: Vec<&str> = words.split(", ").collect();
-    one_of(random, &words)
-        .copied()
-        .unwrap_or_default()
-        .to_owned()
+    words.choose(random).map_or_default(ToString::to_string)
 }
 
 /// `2026-03-31 18:40:00.123`, in UTC.

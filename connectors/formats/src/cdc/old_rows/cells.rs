@@ -1,10 +1,7 @@
 //! Reduces rows to a hash of each value.
 
-use std::sync::Arc;
-
 use ahash::RandomState;
 use arrow::array::RecordBatch;
-use arrow::datatypes::{Field, Fields, Schema, SchemaRef};
 use arrow::error::ArrowError;
 use arrow::util::display::{ArrayFormatter, FormatOptions};
 
@@ -56,11 +53,4 @@ pub(super) fn of_rows(batch: &RecordBatch, names: &[String]) -> Result<Vec<Row>,
         }
     }
     Ok(rows)
-}
-
-/// The columns without NOT NULL, which a partial row would violate.
-pub(super) fn nullable(table: &Schema) -> SchemaRef {
-    let fields = table.fields().iter();
-    let fields = fields.map(|field| Field::clone(field).with_nullable(true));
-    Arc::new(Schema::new(fields.collect::<Fields>()))
 }
