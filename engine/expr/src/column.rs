@@ -5,12 +5,13 @@ use std::sync::Arc;
 
 use arrow::array::{
     Array, ArrayRef, ArrowPrimitiveType, AsArray, BooleanBufferBuilder, ListArray, MapArray,
-    PrimitiveArray, StructArray,
+    PrimitiveArray, RecordBatch, RecordBatchOptions, StructArray,
 };
 use arrow::buffer::{NullBuffer, OffsetBuffer};
 use arrow::compute::cast;
-use arrow::datatypes::{DataType, FieldRef};
-use datafusion_common::{Result, internal_err};
+use arrow::datatypes::{DataType, Field, FieldRef, SchemaRef};
+use datafusion_common::{Result, internal_datafusion_err, internal_err};
+use weir_dataflow::types::LogicalType;
 
 /// The validity of a column under construction. Valid rows cost nothing.
 pub(crate) struct Validity {
@@ -106,4 +107,22 @@ pub(crate) fn map_array(
     let pairs = StructArray::try_new(fields.clone(), vec![keys, values], None)?;
     let maps = MapArray::try_new(Arc::clone(entries), offsets, pairs, nulls, *ordered)?;
     Ok(Arc::new(maps))
+}
+
+/// The SQL type of values that have this Arrow type.
+pub(crate) fn sql_type(data_type: &DataType) -> Result<LogicalType> {
+    LogicalType::from_field(&Field::new("", data_type.clone(), true))
+        .ok_or_else(|| internal_datafusion_err!("{data_type} is not a SQL type"))
+}
+
+/// A batch that has `rows` rows even if it has no columns.
+pub(crate) fn batch_of(
+    schema: SchemaRef,
+    columns: Vec<ArrayRef>,
+    rows: usize,
+) -> Result<RecordBatch> {
+    let options = RecordBatchOptions::new().with_row_count(Some(rows));
+    Ok(RecordBatch::try_new_with_options(
+        schema, columns, &options,
+    )?)
 }

@@ -8,13 +8,14 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions};
+use arrow::array::{ArrayRef, RecordBatch};
 use arrow::datatypes::{Field, FieldRef, Schema};
 use datafusion_expr::Operator;
 use datafusion_physical_expr::PhysicalExpr;
 use datafusion_physical_expr::expressions::{BinaryExpr, Column, Literal};
 use itertools::Itertools;
 
+use crate::column::batch_of;
 use crate::error::Result;
 use crate::{eval, exec};
 
@@ -58,9 +59,7 @@ impl CommonParts {
 
 fn assemble(fields: &[FieldRef], columns: &[ArrayRef], rows: usize) -> Result<RecordBatch> {
     let schema = Arc::new(Schema::new(fields.to_vec()));
-    let options = RecordBatchOptions::new().with_row_count(Some(rows));
-    let batch = RecordBatch::try_new_with_options(schema, columns.to_vec(), &options)?;
-    Ok(batch)
+    Ok(batch_of(schema, columns.to_vec(), rows)?)
 }
 
 /// Splits `exprs` into common parts and expressions that read the parts as columns behind the input's.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, RecordBatch, RecordBatchOptions};
+use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, RecordBatch};
 use arrow::compute::{
     CastOptions, cast_with_options, concat, concat_batches, prep_null_mask_filter,
 };
@@ -12,6 +12,7 @@ use datafusion_physical_expr::PhysicalExpr;
 use datafusion_physical_expr::expressions::Column;
 use weir_common::limits::BATCH_BYTES;
 
+use crate::column::batch_of;
 use crate::common_parts::{self, CommonParts};
 use crate::error::{ExprError, Result, shortened};
 use crate::exec::{self, float};
@@ -41,9 +42,7 @@ pub fn evaluate(expr: &dyn PhysicalExpr, batch: &RecordBatch) -> Result<ArrayRef
 /// # Errors
 /// If it fails, or computes more than `bytes` on the way.
 pub fn evaluate_constant(expr: &Arc<dyn PhysicalExpr>, bytes: usize) -> Result<ScalarValue> {
-    let schema = Arc::new(Schema::empty());
-    let one_row = RecordBatchOptions::new().with_row_count(Some(1));
-    let row = RecordBatch::try_new_with_options(schema, Vec::new(), &one_row)?;
+    let row = batch_of(Arc::new(Schema::empty()), Vec::new(), 1)?;
     size::with_allowance(bytes, || {
         let expr = codec::decode(&codec::encode(expr, "")?, row.schema_ref())?;
         let column = evaluate(expr.as_ref(), &row)?;
@@ -218,13 +217,8 @@ impl Projector {
         let columns = outputs
             .map(|(expr, field)| conform(evaluate(expr.as_ref(), input)?, field))
             .collect::<Result<_>>()?;
-        let (schema, options) = (
-            Arc::clone(&self.output),
-            RecordBatchOptions::new().with_row_count(Some(batch.num_rows())),
-        );
-        Ok(RecordBatch::try_new_with_options(
-            schema, columns, &options,
-        )?)
+        let schema = Arc::clone(&self.output);
+        Ok(batch_of(schema, columns, batch.num_rows())?)
     }
 }
 

@@ -22,6 +22,7 @@ pub mod functions;
 mod size;
 #[cfg(test)]
 mod testing;
+pub mod tree;
 pub mod type_text;
 mod value;
 

@@ -116,7 +116,7 @@ impl Coercer {
     /// # Errors
     /// If the operands do not fit the operator.
     pub fn binary(&self, left: Expr, op: Operator, right: Expr, schema: &DFSchema) -> Result<Expr> {
-        let (left, right) = (literal(left)?, literal(right)?);
+        let (left, right) = (literal(left), literal(right));
         if let Some(arithmetic) = arithmetic(op) {
             return self.arithmetic(left, arithmetic, op, right, schema);
         }
@@ -127,11 +127,6 @@ impl Coercer {
                 Ok(binary(left, op, right))
             }
             Operator::StringConcat => self.call("__concat", vec![left, right], schema),
-            Operator::LikeMatch => self.call("__like", vec![left, right], schema),
-            Operator::NotLikeMatch => {
-                let like = self.call("__like", vec![left, right], schema)?;
-                Ok(Expr::Not(Box::new(like)))
-            }
             Operator::Eq
             | Operator::NotEq
             | Operator::Lt
@@ -419,43 +414,14 @@ pub(crate) fn arithmetic(op: Operator) -> Option<Arithmetic> {
     })
 }
 
-/// Literals as Flink types them.
-fn literal(expr: Expr) -> Result<Expr> {
-    let Expr::Literal(value, metadata) = expr else {
-        return Ok(expr);
-    };
-    let value = match value {
-        ScalarValue::Int64(Some(number)) => match i32::try_from(number) {
-            Ok(small) => ScalarValue::Int32(Some(small)),
-            Err(_) => value,
-        },
-        ScalarValue::UInt64(Some(number)) => {
-            ScalarValue::Decimal128(Some(i128::from(number)), 20, 0)
-        }
-        ScalarValue::Utf8View(text) | ScalarValue::LargeUtf8(text) => ScalarValue::Utf8(text),
-        ScalarValue::BinaryView(bytes) | ScalarValue::LargeBinary(bytes) => {
-            ScalarValue::Binary(bytes)
-        }
-        ScalarValue::IntervalMonthDayNano(Some(interval)) => {
-            let day_time = interval.days != 0 || interval.nanoseconds != 0;
-            if interval.months != 0 && day_time {
-                return Err(ExprError::Type(
-                    "an INTERVAL cannot mix year-month and day-time units".to_owned(),
-                ));
-            }
-            if interval.months != 0 {
-                ScalarValue::IntervalYearMonth(Some(interval.months))
-            } else {
-                let days = i64::from(interval.days) * 86_400_000;
-                let millis = days + interval.nanoseconds / 1_000_000;
-                ScalarValue::DurationMillisecond(Some(millis))
-            }
-        }
-        ScalarValue::IntervalDayTime(Some(interval)) => {
-            let days = i64::from(interval.days) * 86_400_000;
-            ScalarValue::DurationMillisecond(Some(days + i64::from(interval.milliseconds)))
+/// An integer literal has the type INT if it fits.
+fn literal(expr: Expr) -> Expr {
+    match expr {
+        Expr::Literal(ScalarValue::Int64(Some(number)), metadata)
+            if let Ok(small) = i32::try_from(number) =>
+        {
+            Expr::Literal(small.into(), metadata)
         }
         other => other,
-    };
-    Ok(Expr::Literal(value, metadata))
+    }
 }

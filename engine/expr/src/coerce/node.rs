@@ -25,7 +25,7 @@ impl Coercer {
     pub(super) fn node(&self, expr: Expr, schema: &DFSchema) -> Result<Expr> {
         let condition = |inner: Box<Expr>| self.boolean(*inner, schema).map(Box::new);
         match expr {
-            Expr::Literal(..) => literal(expr),
+            Expr::Literal(..) => Ok(literal(expr)),
             Expr::BinaryExpr(node) => self.binary(*node.left, node.op, *node.right, schema),
             Expr::Not(inner) => condition(inner).map(Expr::Not),
             Expr::IsTrue(inner) => condition(inner).map(Expr::IsTrue),
@@ -35,8 +35,7 @@ impl Coercer {
             Expr::IsNotFalse(inner) => condition(inner).map(Expr::IsNotFalse),
             Expr::IsNotUnknown(inner) => condition(inner).map(Expr::IsNotUnknown),
             Expr::Negative(inner) => self.negative(*inner, schema),
-            Expr::Like(like) => self.like("__like", like, schema),
-            Expr::SimilarTo(like) => self.like("__similar", like, schema),
+            Expr::Like(like) => self.like(like, schema),
             Expr::Between(between) => self.between(between, schema),
             Expr::InList(list) => self.in_list(list, schema),
             Expr::Case(case) => self.case(case, schema),
@@ -53,7 +52,7 @@ impl Coercer {
     fn cast_node(
         &self,
         function: &str,
-        expr: Expr,
+        mut expr: Expr,
         field: &arrow::datatypes::Field,
         schema: &DFSchema,
     ) -> Result<Expr> {
@@ -63,7 +62,11 @@ impl Coercer {
                 field.data_type()
             )));
         };
-        let expr = self.cast_to_same_layout(expr, &target, schema)?;
+        // A NULL literal takes the target's type.
+        let is_null = expr.as_literal().is_some_and(ScalarValue::is_null);
+        if is_null {
+            expr = self.cast_to(expr, &target, schema)?;
+        }
         let from = type_of(&expr, schema)?.logical_type;
         let is_literal = matches!(expr, Expr::Literal(..));
         let cast = if from == target && !is_literal {
@@ -83,19 +86,6 @@ impl Coercer {
         function_call(SIZED, vec![cast, name.clone(), name])
     }
 
-    /// A NULL needs no cast.
-    fn cast_to_same_layout(
-        &self,
-        expr: Expr,
-        target: &LogicalType,
-        schema: &DFSchema,
-    ) -> Result<Expr> {
-        match &expr {
-            Expr::Literal(value, _) if value.is_null() => self.cast_to(expr, target, schema),
-            _ => Ok(expr),
-        }
-    }
-
     fn negative(&self, inner: Expr, schema: &DFSchema) -> Result<Expr> {
         match type_of(&inner, schema)?.logical_type {
             given @ (LogicalType::Boolean | LogicalType::Char(_) | LogicalType::VarChar(_)) => {
@@ -106,12 +96,12 @@ impl Coercer {
             // DataFusion cannot negate a duration.
             LogicalType::IntervalDayTime if !matches!(inner, Expr::Literal(..)) => {
                 let minus_one = Expr::Literal(ScalarValue::Int32(Some(-1)), None);
-                self.function_of("__times", vec![inner, minus_one], schema)
+                self.call("__times", vec![inner, minus_one], schema)
             }
             given if self.wraps(&given) && !matches!(inner, Expr::Literal(..)) => {
                 wrapping_call(NEGATE, vec![inner])
             }
-            _ => negative(inner),
+            _ => Ok(negative(inner)),
         }
     }
 
@@ -126,7 +116,7 @@ impl Coercer {
         let Some(function) = func.inner().downcast_ref::<Function>() else {
             return Ok(Expr::ScalarFunction(call));
         };
-        let mut args: Vec<_> = call.args.into_iter().map(literal).try_collect()?;
+        let mut args: Vec<_> = call.args.into_iter().map(literal).collect();
         let name = function.name();
         if let ("JSON_VALUE" | "JSON_QUERY" | "JSON_EXISTS", Some(document)) =
             (name, args.first_mut())
@@ -218,7 +208,7 @@ impl Coercer {
             return self.cast_to(arg, target, schema);
         }
         let pattern = lit("yyyy-MM-dd HH:mm:ss");
-        self.function_of("__read_timestamp", vec![arg, pattern], schema)
+        self.call("__read_timestamp", vec![arg, pattern], schema)
     }
 
     /// TYPEOF is known as soon as the expression is, with its NOT NULL.
@@ -294,20 +284,11 @@ impl Coercer {
         Ok(exactly(case(vec![(equal, null)], Some(value)), &target))
     }
 
-    fn like(&self, function: &str, like: Like, schema: &DFSchema) -> Result<Expr> {
-        if like.case_insensitive {
-            return Err(ExprError::Type(
-                "ILIKE is not supported; use LOWER(a) LIKE LOWER(b)".to_owned(),
-            ));
-        }
+    fn like(&self, like: Like, schema: &DFSchema) -> Result<Expr> {
         let mut args = vec![*like.expr, *like.pattern];
         args.extend(like.escape_char.map(|escape| lit(escape.to_string())));
-        let found = self.function_of(function, args, schema)?;
+        let found = self.call("__like", args, schema)?;
         Ok(negated_if(like.negated, found))
-    }
-
-    fn function_of(&self, name: &str, args: Vec<Expr>, schema: &DFSchema) -> Result<Expr> {
-        self.node(function_call(name, args)?, schema)
     }
 
     fn between(&self, between: Between, schema: &DFSchema) -> Result<Expr> {
@@ -474,9 +455,9 @@ fn if_else(mut args: Vec<Expr>) -> Expr {
 }
 
 /// A negative number is a literal, too.
-fn negative(inner: Expr) -> Result<Expr> {
+fn negative(inner: Expr) -> Expr {
     let Expr::Literal(value, metadata) = &inner else {
-        return Ok(Expr::Negative(Box::new(inner)));
+        return Expr::Negative(Box::new(inner));
     };
     let negated = match value {
         ScalarValue::Int32(Some(value)) => ScalarValue::Int64(Some(-i64::from(*value))),
@@ -489,7 +470,7 @@ fn negative(inner: Expr) -> Result<Expr> {
             ScalarValue::DurationMillisecond(Some(-value))
         }
         ScalarValue::IntervalYearMonth(Some(value)) => ScalarValue::IntervalYearMonth(Some(-value)),
-        _ => return Ok(Expr::Negative(Box::new(inner))),
+        _ => return Expr::Negative(Box::new(inner)),
     };
     literal(Expr::Literal(negated, metadata.clone()))
 }

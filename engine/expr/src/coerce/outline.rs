@@ -8,9 +8,11 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use arrow::datatypes::FieldRef;
-use datafusion_common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion_common::tree_node::{Transformed, TreeNode};
 use datafusion_common::{DFSchema, Result};
 use datafusion_expr::{BinaryExpr, Expr, ExprSchemable, Operator};
+
+use crate::tree;
 
 /// Heavier subtrees are replaced.
 const WEIGHT: usize = 64;
@@ -105,11 +107,7 @@ fn is_light(expr: &Expr) -> bool {
 }
 
 fn sum(expr: &Expr, of_node: impl Fn(&Expr) -> usize) -> usize {
-    let mut total = 0usize;
-    // The closure never fails, so neither does the walk.
-    let _ = expr.apply(|node| {
-        total = total.saturating_add(of_node(node));
-        Ok(TreeNodeRecursion::Continue)
-    });
-    total
+    tree::nodes(expr)
+        .map(of_node)
+        .fold(0, usize::saturating_add)
 }

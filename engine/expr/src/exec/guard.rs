@@ -2,9 +2,7 @@
 
 use std::sync::Arc;
 
-use arrow::array::{
-    Array, ArrayRef, AsArray, BooleanArray, NullArray, RecordBatch, RecordBatchOptions, UInt32Array,
-};
+use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, NullArray, RecordBatch, UInt32Array};
 use arrow::buffer::{BooleanBuffer, NullBuffer};
 use arrow::compute::kernels::zip::zip;
 use arrow::compute::{FilterBuilder, and_kleene, is_null, or_kleene, take};
@@ -17,6 +15,7 @@ use datafusion_physical_expr::expressions::{
 
 use super::build::literal;
 use super::{Expr, Failure, Kind, Node, column, failure, float, is_field};
+use crate::column::batch_of;
 use crate::functions::{NEGATE, without_wrapping};
 
 /// A cheap operand is evaluated for all rows unless at most one in this many is needed.
@@ -195,11 +194,7 @@ pub(super) fn only_rows(
         fields[index] = Arc::clone(&batch.schema_ref().fields()[index]);
         columns[index] = filter.filter(batch.column(index))?;
     }
-    let options = RecordBatchOptions::new().with_row_count(Some(filter.count()));
-    let schema = Arc::new(Schema::new(fields));
-    Ok(RecordBatch::try_new_with_options(
-        schema, columns, &options,
-    )?)
+    batch_of(Arc::new(Schema::new(fields)), columns, filter.count())
 }
 
 fn mark_columns(expr: &Expr, is_read: &mut [bool]) {

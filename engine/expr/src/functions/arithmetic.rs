@@ -178,12 +178,9 @@ fn operand(call: &Call, index: usize) -> Result<(Operand<'_>, u8, i8)> {
             *precision,
             *scale,
         ),
-        DataType::Null => {
-            let nulls = cast(array, &DataType::Int64)?;
-            (Operand::Whole(longs(&nulls)?, constant), 1, 0)
-        }
         integer => {
             let precision = match integer {
+                DataType::Null => 1,
                 DataType::Int8 => 3,
                 DataType::Int16 => 5,
                 DataType::Int32 => 10,
@@ -206,32 +203,23 @@ fn decimals(op: Arithmetic, call: &Call, precision: u8, scale: i8) -> Result<Arr
     {
         return Ok(Arc::new(product.with_data_type(data_type)));
     }
+    let operands = (&left, &right);
     let result = match op {
-        Arithmetic::Times if exact => {
-            collect(call, |row| Some(Ok(Some(left.get(row)? * right.get(row)?))))
-        }
-        Arithmetic::Times => collect(call, |row| {
-            let (a, b) = (left.get(row)?, right.get(row)?);
-            Some(Ok(decimal::multiply((a, s1), (b, s2), precision, scale)))
+        Arithmetic::Times if exact => collect(call, operands, |a, b| Ok(Some(a * b))),
+        Arithmetic::Times => collect(call, operands, |a, b| {
+            Ok(decimal::multiply((a, s1), (b, s2), precision, scale))
         }),
-        Arithmetic::Plus | Arithmetic::Minus => collect(call, |row| {
-            let (a, b) = (left.get(row)?, right.get(row)?);
+        Arithmetic::Plus | Arithmetic::Minus => collect(call, operands, |a, b| {
             let b = if op == Arithmetic::Minus { -b } else { b };
-            Some(Ok(decimal::add((a, s1), (b, s2), precision, scale)))
+            Ok(decimal::add((a, s1), (b, s2), precision, scale))
         }),
-        Arithmetic::Divide => collect(call, |row| {
-            let (a, b) = (left.get(row)?, right.get(row)?);
-            if b == 0 {
-                return Some(division_by_zero());
-            }
-            Some(Ok(decimal::divide((a, s1), (b, s2), precision, scale)))
+        Arithmetic::Divide => collect(call, operands, |a, b| match b {
+            0 => division_by_zero(),
+            _ => Ok(decimal::divide((a, s1), (b, s2), precision, scale)),
         }),
-        Arithmetic::Modulo => collect(call, |row| {
-            let (a, b) = (left.get(row)?, right.get(row)?);
-            if b == 0 {
-                return Some(division_by_zero());
-            }
-            Some(Ok(decimal::modulo((a, s1), (b, s2), precision, scale)))
+        Arithmetic::Modulo => collect(call, operands, |a, b| match b {
+            0 => division_by_zero(),
+            _ => Ok(decimal::modulo((a, s1), (b, s2), precision, scale)),
         }),
     }?;
     Ok(Arc::new(result.with_data_type(data_type)))
@@ -240,11 +228,15 @@ fn decimals(op: Arithmetic, call: &Call, precision: u8, scale: i8) -> Result<Arr
 /// `None` is a NULL operand, and `Ok(None)` an overflow.
 fn collect(
     call: &Call,
-    value: impl Fn(usize) -> Option<Result<Option<i128>>>,
+    (left, right): (&Operand<'_>, &Operand<'_>),
+    value: impl Fn(i128, i128) -> Result<Option<i128>>,
 ) -> Result<Decimal128Array> {
-    try_primitives(call.rows, |row| match value(row).transpose()? {
-        Some(None) => Err(does_not_fit(&call.returns)),
-        fitting => Ok(fitting.flatten()),
+    try_primitives(call.rows, |row| {
+        let Some((a, b)) = left.get(row).zip(right.get(row)) else {
+            return Ok(None);
+        };
+        let overflow = || does_not_fit(&call.returns);
+        value(a, b)?.map(Some).ok_or_else(overflow)
     })
 }
 

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use arrow::array::{Array, ArrayRef, AsArray, UInt32Array, make_comparator, new_null_array};
 use arrow::buffer::{NullBuffer, OffsetBuffer};
 use arrow::compute::{SortOptions, concat, take};
-use arrow::datatypes::{DataType, Field, Int32Type};
+use arrow::datatypes::{DataType, Int32Type};
 use arrow::row::{RowConverter, Rows, SortField};
-use datafusion_common::{Result, internal_datafusion_err, internal_err};
+use datafusion_common::{Result, internal_err};
 use std::ops::Range;
 use weir_dataflow::types::{LogicalField, LogicalType};
 
@@ -19,7 +19,7 @@ use super::function::{Function, Kernel};
 use super::params::{Argument, Param, Returns};
 use crate::cast::{OnError, cast_array};
 use crate::coerce::types::STRING;
-use crate::column::{element_range, list_array};
+use crate::column::{element_range, list_array, sql_type};
 use crate::exec::float;
 
 use LogicalType as T;
@@ -72,7 +72,7 @@ pub(super) fn functions() -> Vec<Function> {
     ]
 }
 
-fn element(arguments: &[Argument]) -> Result<LogicalType> {
+pub(super) fn element(arguments: &[Argument]) -> Result<LogicalType> {
     Ok(match &arguments[0].logical_type {
         T::Array(element) => element.logical_type.clone(),
         other => other.clone(),
@@ -370,8 +370,7 @@ fn join(call: &Call) -> Result<ArrayRef> {
         return texts(call.rows, |_, _| None);
     };
     let (separator, null_text) = (call.text(1)?, call.optional_text(2)?);
-    let item = LogicalType::from_field(&Field::new("", list.value_type(), true))
-        .ok_or_else(|| internal_datafusion_err!("{} is not a SQL type", list.value_type()))?;
+    let item = sql_type(&list.value_type())?;
     let strings = cast_array(list.values(), &item, &STRING, OnError::Fail)?;
     let strings = strings.as_string::<i32>();
     texts(call.rows, |row, out| {
@@ -384,11 +383,10 @@ fn join(call: &Call) -> Result<ArrayRef> {
             return None;
         }
         let elements = element_range(list.offsets(), row).filter_map(|place| {
-            if strings.is_valid(place) {
-                Some(strings.value(place))
-            } else {
-                null_text
-            }
+            strings
+                .is_valid(place)
+                .then(|| strings.value(place))
+                .or(null_text)
         });
         for (index, element) in elements.enumerate() {
             if index > 0 {

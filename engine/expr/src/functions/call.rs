@@ -90,7 +90,8 @@ impl Call {
         )
     }
 
-    fn column(&self, index: usize) -> Result<(&ArrayRef, bool)> {
+    /// An argument as it is, and whether it is a constant, which has one row.
+    pub fn raw(&self, index: usize) -> Result<(&ArrayRef, bool)> {
         match self.columns.get(index) {
             Some((array, constant)) => Ok((array, *constant)),
             None => Err(self.wrong_type(index)),
@@ -99,12 +100,12 @@ impl Call {
 
     /// The argument's type.
     pub fn data_type(&self, index: usize) -> Result<&DataType> {
-        Ok(self.column(index)?.0.data_type())
+        Ok(self.raw(index)?.0.data_type())
     }
 
     /// The argument with as many rows as the result.
     pub fn array(&self, index: usize) -> Result<ArrayRef> {
-        let (array, constant) = self.column(index)?;
+        let (array, constant) = self.raw(index)?;
         if !constant || array.len() == self.rows {
             return Ok(Arc::clone(array));
         }
@@ -115,17 +116,12 @@ impl Call {
         Ok(take(array, &zeros, None)?)
     }
 
-    /// The argument as it is, and whether it is one value for all rows.
-    pub fn raw(&self, index: usize) -> Result<(&ArrayRef, bool)> {
-        self.column(index)
-    }
-
     fn typed<'a, A>(
         &'a self,
         index: usize,
         view: impl FnOnce(&'a ArrayRef) -> Option<A>,
     ) -> Result<Operand<A>> {
-        let (array, constant) = self.column(index)?;
+        let (array, constant) = self.raw(index)?;
         let array = view(array).ok_or_else(|| self.wrong_type(index))?;
         Ok(Operand { array, constant })
     }

@@ -6,15 +6,15 @@ use std::cell::Cell;
 use arrow::array::ArrayRef;
 use datafusion_common::Result;
 use weir_common::clock::Clock;
-use weir_dataflow::types::LogicalType;
 
 use super::call::Call;
 use super::function::Function;
 use super::params::{Param, Returns};
 use crate::cast::temporal::from_points;
+use crate::column::sql_type;
 use crate::value::calendar::Point;
 use crate::value::zone::Zone;
-use LogicalType as T;
+use weir_dataflow::types::LogicalType as T;
 
 /// The session time zone, for what is local.
 const ZONE: &[Param] = &[Param::Text];
@@ -74,9 +74,7 @@ pub(super) fn functions() -> Vec<Function> {
 
 fn current_watermark(call: &Call) -> Result<ArrayRef> {
     let point = WATERMARK_MS.get().map(|ms| Point::from_units(ms, 1000));
-    let field = arrow::datatypes::Field::new("", call.returns.clone(), true);
-    let target = LogicalType::from_field(&field).unwrap_or(T::Timestamp(3));
-    from_points(call.rows, &target, |_| point)
+    from_points(call.rows, &sql_type(&call.returns)?, |_| point)
 }
 
 fn of_query(call: &Call) -> Result<ArrayRef> {
@@ -89,8 +87,7 @@ fn of_row(call: &Call) -> Result<ArrayRef> {
 
 fn current(call: &Call, now_ms: i64) -> Result<ArrayRef> {
     let now = Point::from_units(now_ms, 1000);
-    let field = arrow::datatypes::Field::new("", call.returns.clone(), false);
-    let target = LogicalType::from_field(&field).unwrap_or(T::TimestampLtz(3));
+    let target = sql_type(&call.returns)?;
     let zone = match call.len() {
         0 => Zone::Utc,
         _ => super::cast::zone(call.literal(0)?)?,

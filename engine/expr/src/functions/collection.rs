@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use arrow::array::{
-    Array, ArrayRef, AsArray, MapArray, StructArray, UInt32Array, make_comparator, new_null_array,
+    Array, ArrayRef, AsArray, BooleanArray, MapArray, StructArray, UInt32Array, make_comparator,
+    new_null_array,
 };
 use arrow::buffer::{NullBuffer, OffsetBuffer, ScalarBuffer};
 use arrow::compute::{SortOptions, concat, interleave, nullif, take};
@@ -49,7 +50,7 @@ pub(super) fn functions() -> Vec<Function> {
         Function::new(
             "ELEMENT",
             &[Param::Array],
-            Returns::Rule(element_type),
+            Returns::Rule(super::array::element),
             element,
         ),
         Function::new("MAP_KEYS", ONE_MAP, Returns::Rule(keys_type), |call| {
@@ -183,22 +184,16 @@ fn field(call: &Call) -> Result<ArrayRef> {
         };
         found = match row.nulls() {
             // The field of a NULL row is NULL, whatever lies there.
-            Some(nulls) if nulls.null_count() > 0 && !is_null_at(column, nulls) => {
-                let missing = arrow::array::BooleanArray::new(!nulls.inner(), None);
-                null_where(column, &missing)?
+            Some(nulls)
+                if nulls.null_count() > 0
+                    && !column.nulls().is_some_and(|own| own.contains(nulls)) =>
+            {
+                nullif(column, &BooleanArray::new(!nulls.inner(), None))?
             }
             _ => Arc::clone(column),
         };
     }
     Ok(found)
-}
-
-fn is_null_at(column: &ArrayRef, nulls: &arrow::buffer::NullBuffer) -> bool {
-    column.nulls().is_some_and(|own| own.contains(nulls))
-}
-
-fn null_where(column: &ArrayRef, missing: &arrow::array::BooleanArray) -> Result<ArrayRef> {
-    Ok(nullif(column.as_ref(), missing)?)
 }
 
 fn item_type(arguments: &[Argument]) -> Result<LogicalType> {
@@ -272,27 +267,15 @@ fn map_item(map: &MapArray, (keys, is_constant): (&ArrayRef, bool)) -> Result<Ar
 
 fn cardinality(call: &Call) -> Result<ArrayRef> {
     let collection = call.array(0)?;
-    let lengths: Box<dyn Fn(usize) -> i32> = match collection.data_type() {
-        DataType::List(_) => {
-            let list = collection.as_list::<i32>().clone();
-            Box::new(move |row| list.value_length(row))
-        }
-        DataType::Map(..) => {
-            let map = collection.as_map().clone();
-            Box::new(move |row| map.value_length(row))
-        }
+    let offsets = match collection.data_type() {
+        DataType::List(_) => collection.as_list::<i32>().offsets(),
+        DataType::Map(..) => collection.as_map().offsets(),
         _ => return Ok(new_null_array(&call.returns, call.rows)),
     };
+    let length = |row: usize| offsets[row + 1] - offsets[row];
     numbers::<Int32Type>(call.rows, |row| {
-        collection.is_valid(row).then(|| lengths(row))
+        collection.is_valid(row).then(|| length(row))
     })
-}
-
-fn element_type(arguments: &[Argument]) -> Result<LogicalType> {
-    match &arguments[0].logical_type {
-        T::Array(element) => Ok(element.logical_type.clone()),
-        other => Ok(other.clone()),
-    }
 }
 
 /// The only element; NULL of an empty array.

@@ -8,8 +8,8 @@ use arrow::array::{Array, ArrayRef, BooleanArray, make_comparator};
 use arrow::buffer::BooleanBuffer;
 use arrow::compute::kernels::zip::zip;
 use arrow::compute::{SortOptions, is_null, nullif};
-use arrow::datatypes::{Field, Float64Type};
-use datafusion_common::{Result, internal_datafusion_err, internal_err};
+use arrow::datatypes::Float64Type;
+use datafusion_common::{Result, internal_err};
 use weir_dataflow::types::LogicalType;
 
 use super::call::Call;
@@ -18,6 +18,7 @@ use super::params::{Param, Returns};
 use crate::cast::{OnError, cast_array};
 use crate::coerce::types::STRING;
 use crate::coerce::{AS_FLOAT, KNOWN_AS, OF_DECIMAL};
+use crate::column::sql_type;
 use crate::exec::float;
 
 const DOUBLE: &[Param] = &[Param::Double];
@@ -83,11 +84,8 @@ fn coalesce(call: &Call) -> Result<ArrayRef> {
 /// `__nullif(value, other)`: `other` has the type in which both are compared.
 fn null_if(call: &Call) -> Result<ArrayRef> {
     let (value, other) = (call.array(0)?, call.array(1)?);
-    let type_of = |array: &ArrayRef| {
-        LogicalType::from_field(&Field::new("", array.data_type().clone(), true))
-            .ok_or_else(|| internal_datafusion_err!("{} is not a SQL type", array.data_type()))
-    };
-    let compared = cast_array(&value, &type_of(&value)?, &type_of(&other)?, OnError::Fail)?;
+    let (from, to) = (sql_type(value.data_type())?, sql_type(other.data_type())?);
+    let compared = cast_array(&value, &from, &to, OnError::Fail)?;
     Ok(nullif(&value, &float::equal(&compared, &other)?)?)
 }
 

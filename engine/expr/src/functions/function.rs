@@ -12,7 +12,7 @@ use datafusion_expr::{
 use weir_dataflow::types::{LogicalField, LogicalType};
 
 use super::call::Call;
-use super::params::{Argument, Param, Returns, resolve};
+use super::params::{Argument, Param, Returns};
 use super::random::Sequence;
 use crate::size;
 
@@ -165,17 +165,6 @@ impl Function {
         self
     }
 
-    /// The exact types that the arguments must be cast to, and the type of the result.
-    ///
-    /// # Errors
-    /// If no cast makes the arguments fit.
-    pub(crate) fn resolve(
-        &self,
-        arguments: &[Argument],
-    ) -> Result<(Vec<LogicalType>, LogicalType)> {
-        resolve(self, arguments)
-    }
-
     fn nullable(&self, fields: &[FieldRef]) -> bool {
         match self.nullability {
             Nullability::Always => true,
@@ -230,7 +219,7 @@ impl ScalarUDFImpl for Function {
             .map(|data_type| Arc::new(Field::new("", data_type.clone(), true)))
             .collect();
         let arguments = arguments(self.name, &fields, &[])?;
-        let (params, _) = self.resolve_types_only(&arguments)?;
+        let params = self.resolve_params(&arguments)?;
         Ok(params.iter().map(LogicalType::to_arrow).collect())
     }
 
@@ -299,11 +288,6 @@ impl Function {
             return ScalarValue::try_from_array(&result, 0).map(ColumnarValue::Scalar);
         }
         Ok(ColumnarValue::Array(result))
-    }
-
-    /// The parameters' types, where the result's can't be known because it hangs on literals.
-    fn resolve_types_only(&self, arguments: &[Argument]) -> Result<(Vec<LogicalType>, ())> {
-        super::params::resolve_params(self, arguments).map(|params| (params, ()))
     }
 }
 

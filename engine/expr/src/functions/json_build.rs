@@ -3,8 +3,8 @@
 use std::ops::Range;
 
 use arrow::array::{Array, ArrayRef, AsArray};
-use arrow::datatypes::{DataType, Field};
-use datafusion_common::{Result, ScalarValue, exec_err, internal_datafusion_err, plan_err};
+use arrow::datatypes::DataType;
+use datafusion_common::{Result, ScalarValue, exec_err, plan_err};
 use weir_dataflow::types::LogicalType;
 
 use super::call::{Call, put, put_char, texts, try_texts};
@@ -12,6 +12,7 @@ use super::function::Function;
 use super::json_write::{self, Writer};
 use super::params::{Argument, Param, Returns};
 use crate::coerce::types::{STRING, is_text};
+use crate::column::sql_type;
 use crate::error::shortened;
 use crate::size;
 use crate::value::json;
@@ -86,9 +87,7 @@ fn string(call: &Call) -> Result<ArrayRef> {
 }
 
 fn writer(array: &ArrayRef) -> Result<Writer> {
-    let logical_type = LogicalType::from_field(&Field::new("", array.data_type().clone(), true))
-        .ok_or_else(|| internal_datafusion_err!("{} is not a SQL type", array.data_type()))?;
-    json_write::writer(array.as_ref(), &logical_type)
+    json_write::writer(array.as_ref(), &sql_type(array.data_type())?)
 }
 
 /// The values among the arguments, with what the first argument says of them.

@@ -198,6 +198,65 @@ struct Context {
 }
 
 impl Function {
+    /// The exact types that the arguments must be cast to, and the type of the result.
+    ///
+    /// # Errors
+    /// If no cast makes the arguments fit.
+    pub(crate) fn resolve(
+        &self,
+        arguments: &[Argument],
+    ) -> Result<(Vec<LogicalType>, LogicalType)> {
+        let params = self.resolve_params(arguments)?;
+        let returns = match &self.returns {
+            Returns::Type(logical_type) => logical_type.clone(),
+            Returns::Argument(index) => params.get(*index).cloned().unwrap_or(LogicalType::Null),
+            Returns::Common => {
+                let place = (0..params.len()).find(|i| self.param(*i) == Some(Param::Common));
+                place.map_or(LogicalType::Null, |index| params[index].clone())
+            }
+            Returns::Rule(rule) => {
+                let typed: Vec<Argument> = arguments
+                    .iter()
+                    .zip(&params)
+                    .map(|(argument, param)| Argument {
+                        logical_type: param.clone(),
+                        nullable: argument.nullable,
+                        literal: argument.literal,
+                    })
+                    .collect();
+                rule(&typed)?
+            }
+        };
+        Ok((params, returns))
+    }
+
+    /// The parameters' types alone, for callers without the literals on which the result's type may depend.
+    pub(super) fn resolve_params(&self, arguments: &[Argument]) -> Result<Vec<LogicalType>> {
+        self.check_count(arguments.len())?;
+        let context = context(self, arguments)?;
+        let mut params = Vec::with_capacity(arguments.len());
+        for (index, argument) in arguments.iter().enumerate() {
+            let Some(param) = self.param(index) else {
+                return plan_err!(
+                    "{} does not accept an argument at position {}",
+                    self.name,
+                    index + 1
+                );
+            };
+            let Some(accepted) = param.accept(index, &argument.logical_type, &context) else {
+                return plan_err!(
+                    "argument {} of {} must be {}, not {}",
+                    index + 1,
+                    shown(self.name),
+                    param.wants(),
+                    argument.logical_type
+                );
+            };
+            params.push(accepted);
+        }
+        Ok(params)
+    }
+
     fn param(&self, index: usize) -> Option<Param> {
         match self.params.get(index) {
             Some(param) => Some(*param),
@@ -224,35 +283,6 @@ impl Function {
             )
         }
     }
-}
-
-pub(super) fn resolve_params(
-    function: &Function,
-    arguments: &[Argument],
-) -> Result<Vec<LogicalType>> {
-    function.check_count(arguments.len())?;
-    let context = context(function, arguments)?;
-    let mut params = Vec::with_capacity(arguments.len());
-    for (index, argument) in arguments.iter().enumerate() {
-        let Some(param) = function.param(index) else {
-            return plan_err!(
-                "{} does not accept an argument at position {}",
-                function.name,
-                index + 1
-            );
-        };
-        let Some(accepted) = param.accept(index, &argument.logical_type, &context) else {
-            return plan_err!(
-                "argument {} of {} must be {}, not {}",
-                index + 1,
-                shown(function.name),
-                param.wants(),
-                argument.logical_type
-            );
-        };
-        params.push(accepted);
-    }
-    Ok(params)
 }
 
 /// As the function is called in SQL: some are operators there.
@@ -309,32 +339,4 @@ fn context(function: &Function, arguments: &[Argument]) -> Result<Context> {
         },
         alternating: [every_second(0), every_second(1)],
     })
-}
-
-pub(super) fn resolve(
-    function: &Function,
-    arguments: &[Argument],
-) -> Result<(Vec<LogicalType>, LogicalType)> {
-    let params = resolve_params(function, arguments)?;
-    let returns = match &function.returns {
-        Returns::Type(logical_type) => logical_type.clone(),
-        Returns::Argument(index) => params.get(*index).cloned().unwrap_or(LogicalType::Null),
-        Returns::Common => {
-            let place = (0..params.len()).find(|i| function.param(*i) == Some(Param::Common));
-            place.map_or(LogicalType::Null, |index| params[index].clone())
-        }
-        Returns::Rule(rule) => {
-            let typed: Vec<Argument> = arguments
-                .iter()
-                .zip(&params)
-                .map(|(argument, param)| Argument {
-                    logical_type: param.clone(),
-                    nullable: argument.nullable,
-                    literal: argument.literal,
-                })
-                .collect();
-            rule(&typed)?
-        }
-    };
-    Ok((params, returns))
 }

@@ -12,6 +12,7 @@ use super::params::{Argument, Param, Returns};
 use super::parsed::Parsed;
 use crate::cast::{OnError, cast_array};
 use crate::coerce::types::STRING;
+use crate::column::sql_type;
 use crate::error::shortened;
 use crate::size;
 use crate::value::floating;
@@ -76,9 +77,7 @@ impl Values {
             DataType::Boolean => Self::Booleans(array.clone()),
             DataType::Null => Self::Nulls,
             other => {
-                let field = arrow::datatypes::Field::new("", other.clone(), true);
-                let from = LogicalType::from_field(&field).unwrap_or(STRING);
-                let texts = cast_array(array, &from, &STRING, OnError::Fail);
+                let texts = cast_array(array, &sql_type(other)?, &STRING, OnError::Fail);
                 let texts = texts.map_err(|error| exec_datafusion_err!("PRINTF: {error}"))?;
                 if other.is_numeric() {
                     Self::Decimals(texts)
@@ -299,10 +298,12 @@ impl Specifier {
             }
             _ => return None,
         };
-        self.cased(self.padded(text)?)
+        self.finished(text)
     }
 
-    fn cased(&self, text: String) -> Option<String> {
+    /// Pads the text, and gives it the conversion's case.
+    fn finished(&self, text: String) -> Option<String> {
+        let text = self.padded(text)?;
         Some(if self.conversion.is_ascii_uppercase() {
             text.to_uppercase()
         } else {
@@ -336,12 +337,7 @@ impl Specifier {
             false => ("", ""),
         };
         let used = before.len() + digits.len() + behind.len();
-        let zeros = match self.has('0') {
-            true => "0".repeat(self.width.saturating_sub(used)),
-            false => String::new(),
-        };
-        let text = format!("{before}{zeros}{digits}{behind}");
-        self.cased(self.padded(text)?)
+        self.finished(format!("{before}{}{digits}{behind}", self.zeros(used)))
     }
 
     /// A number in decimal digits, rounded half up to the precision.
@@ -379,11 +375,14 @@ impl Specifier {
             (true, _) => "0",
             (false, _) => "",
         };
-        let zeros = match self.has('0') {
-            true => "0".repeat(self.width.saturating_sub(prefix.len() + text.len())),
-            false => String::new(),
-        };
-        self.cased(self.padded(format!("{prefix}{zeros}{text}"))?)
+        let zeros = self.zeros(prefix.len() + text.len());
+        self.finished(format!("{prefix}{zeros}{text}"))
+    }
+
+    /// What the flag 0 adds to a number of this length.
+    fn zeros(&self, length: usize) -> String {
+        let width = if self.has('0') { self.width } else { 0 };
+        "0".repeat(width.saturating_sub(length))
     }
 }
 

@@ -5,11 +5,9 @@ use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::datatypes::{
-    DataType, DurationMillisecondType, Field, Int32Type, Int64Type, IntervalYearMonthType,
+    DataType, DurationMillisecondType, Int32Type, Int64Type, IntervalYearMonthType,
 };
-use datafusion_common::{
-    DataFusionError, Result, exec_datafusion_err, exec_err, internal_datafusion_err, plan_err,
-};
+use datafusion_common::{DataFusionError, Result, exec_datafusion_err, exec_err, plan_err};
 use weir_dataflow::types::LogicalType;
 
 use super::call::{Call, numbers, try_numbers};
@@ -18,6 +16,7 @@ use super::params::{Argument, Param, Returns};
 use super::unit::Unit;
 use crate::cast::temporal::{PointReader, from_points, points};
 use crate::coerce::types::{is_interval, is_temporal};
+use crate::column::sql_type;
 use crate::value::calendar::{self, MILLIS_PER_DAY, NANOS_PER_DAY, Point};
 
 use LogicalType as T;
@@ -85,17 +84,12 @@ pub(super) fn out_of_range() -> DataFusionError {
     exec_datafusion_err!("the date or time is out of the range of its type")
 }
 
-pub(super) fn result_type(call: &Call) -> Result<LogicalType> {
-    LogicalType::from_field(&Field::new("", call.returns.clone(), true))
-        .ok_or_else(|| internal_datafusion_err!("{} is not a SQL type", call.returns))
-}
-
 /// The result of a call from points. One that the result's type cannot hold is an error.
 pub(super) fn try_points(
     call: &Call,
     point: impl Fn(usize) -> Option<Result<Point>>,
 ) -> Result<ArrayRef> {
-    let target = result_type(call)?;
+    let target = sql_type(&call.returns)?;
     let fits = |point: Point| match target {
         T::Date => i32::try_from(point.day).is_ok(),
         T::Timestamp(..=3) | T::TimestampLtz(..=3) => point.to_units(1_000).is_some(),

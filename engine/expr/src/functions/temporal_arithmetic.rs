@@ -20,27 +20,18 @@ pub(super) fn shift(
     negative: bool,
 ) -> Result<ArrayRef> {
     let sign = if negative { -1 } else { 1 };
-    let (array, constant) = call.raw(point)?;
+    let (mut array, constant) = call.raw(point)?;
+    let widened;
     if let DataType::Timestamp(..) = &call.returns
         && array.data_type() != &call.returns
     {
         // A TIMESTAMP(0) gets the digits that the interval has.
-        let widened = arrow::compute::cast(array, &call.returns)?;
+        widened = arrow::compute::cast(array, &call.returns)?;
         if widened.null_count() > array.null_count() {
             return Err(super::temporal::out_of_range());
         }
-        return shift_array(call, &widened, constant, interval, sign);
+        array = &widened;
     }
-    shift_array(call, array, constant, interval, sign)
-}
-
-fn shift_array(
-    call: &Call,
-    array: &ArrayRef,
-    constant: bool,
-    interval: usize,
-    sign: i64,
-) -> Result<ArrayRef> {
     let by = match call.data_type(interval)? {
         DataType::Interval(IntervalUnit::YearMonth) => {
             By::Months(call.primitive::<IntervalYearMonthType>(interval)?, sign)

@@ -5,15 +5,16 @@ use datafusion_common::Result;
 use weir_dataflow::types::LogicalType;
 
 use super::call::Call;
-use super::temporal::{result_type, try_points, unit_of_length};
+use super::temporal::{try_points, unit_of_length};
 use super::unit::Unit;
 use crate::cast::temporal::points;
+use crate::column::sql_type;
 use crate::value::calendar::{self, Point};
 use crate::value::zone::Zone;
 
 /// Argument 0 brought down to the start of the unit named by argument 1, or up to the next one.
 pub(super) fn round_to_unit(call: &Call, up: bool) -> Result<ArrayRef> {
-    let (unit, target) = (unit_of_length(call, 1)?, result_type(call)?);
+    let (unit, target) = (unit_of_length(call, 1)?, sql_type(&call.returns)?);
     let array = call.array(0)?;
     let read = points(array.as_ref())?;
     let zone = match (&target, call.len()) {
