@@ -30,9 +30,8 @@ pub fn plan_application(
 ) -> Result<JobGraph> {
     // Dropping the syntax trees needs the large stack too.
     stack::with_large(|| {
-        let mut budget = Budget::script(environment.cancellation.clone());
-        let statements = parse::parse_within(text, Some(properties), &mut budget)?;
-        merge(environment.session(defaults, budget)?, &statements)
+        let (session, statements) = environment.open(text, defaults, Some(properties))?;
+        merge(session, &statements)
     })?
 }
 
@@ -56,9 +55,7 @@ pub fn plan_application_or_query(
     environment: Environment,
 ) -> Result<PlannedScript> {
     stack::with_large(|| {
-        let mut budget = Budget::script(environment.cancellation.clone());
-        let statements = parse::parse_within(text, Some(properties), &mut budget)?;
-        let session = environment.session(defaults, budget)?;
+        let (session, statements) = environment.open(text, defaults, Some(properties))?;
         match statements.split_last() {
             Some((last, definitions)) if matches!(last.statement, Statement::Query(_)) => {
                 query_job(session, definitions, last)

@@ -12,9 +12,9 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use datafusion_common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion_expr::Expr;
 use sqlparser::ast;
+use weir_expr::tree;
 
 use crate::error::{Result, SqlError};
 use crate::visit;
@@ -117,13 +117,7 @@ pub(crate) fn charge(steps: usize) {
 
 /// Like [`charge`], with one step for each node of an expression.
 pub(crate) fn charge_for(expr: &Expr) {
-    let mut nodes = 0;
-    // The closure never fails, so neither does the walk.
-    let _ = expr.apply(|_| {
-        nodes += 1;
-        Ok(TreeNodeRecursion::Continue)
-    });
-    charge(nodes);
+    charge(tree::nodes(expr).count());
 }
 
 /// Counts a linear search through `names` names.

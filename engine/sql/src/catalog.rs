@@ -20,9 +20,9 @@ use std::sync::Arc;
 
 use sqlparser::ast::{self, Ident, ObjectName};
 use weir_connectors_api::ConnectorRegistry;
-use weir_dataflow::types::LogicalField;
 
 use crate::error::{Result, SqlError};
+pub use crate::statement::ColumnKind;
 use crate::statement::{CATALOG, DATABASE, Distribution, Expression, parts, relation_name};
 pub use entry::redacted;
 use functions::Functions;
@@ -70,26 +70,6 @@ pub struct Column {
     /// Where its values come from.
     pub kind: ColumnKind,
     pub comment: Option<String>,
-}
-
-/// Where a column's values come from.
-#[derive(Debug, Clone, PartialEq)]
-pub enum ColumnKind {
-    /// Stored by the external system.
-    Physical(LogicalField),
-    /// `METADATA [FROM 'key'] [VIRTUAL]`
-    Metadata {
-        /// Declared type.
-        field: LogicalField,
-        /// The connector's key; the column's name if FROM is absent.
-        key: String,
-        /// Declared with FROM.
-        is_aliased: bool,
-        /// Not written by INSERT.
-        is_virtual: bool,
-    },
-    /// `AS expr`; its type is found by planning it. PROCTIME() makes a processing-time attribute.
-    Computed(Box<Expression>),
 }
 
 /// WATERMARK FOR column AS expr

@@ -108,4 +108,16 @@ impl SqlError {
         self.hint.get_or_insert_with(|| hint.into());
         self
     }
+
+    /// Starts the message with what it is about, such as a view or a setting.
+    pub(crate) fn about(mut self, subject: impl fmt::Display) -> Self {
+        self.message = format!("{subject}: {}", self.message);
+        self
+    }
+
+    /// Drops a position that refers to another text than the statement, such as a definition.
+    pub(crate) fn unlocated(mut self) -> Self {
+        self.position = None;
+        self
+    }
 }

@@ -180,23 +180,8 @@ impl<'a> Lowering<'a> {
                     &inputs,
                 )
             }
-            RelOp::WindowAggregate {
-                input,
-                window,
-                keys,
-                aggregates,
-                properties,
-            } => self.window_aggregate(rel, input, window, (keys, aggregates, properties))?,
-            RelOp::GroupAggregate {
-                input,
-                keys,
-                aggregates,
-                state_ttl_ms,
-                empty_sets,
-            } => {
-                let ttl_ms = state_ttl_ms.unwrap_or(self.state_ttl_ms());
-                self.group_aggregate(rel, input, (keys, aggregates, empty_sets), ttl_ms)?
-            }
+            RelOp::WindowAggregate(aggregate) => self.window_aggregate(rel, aggregate)?,
+            RelOp::GroupAggregate(group) => self.group_aggregate(rel, group)?,
             RelOp::Join(join) => match self.multi_join(rel, join)? {
                 Some(node) => node,
                 None => self.join(rel, join)?,

@@ -19,8 +19,8 @@ mod share;
 
 use std::collections::{BTreeSet, HashSet};
 
-use datafusion_common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion_expr::Expr;
+use weir_expr::tree;
 use weir_proto::v1::WindowKind;
 
 use self::push_down::push_down;
@@ -28,11 +28,12 @@ use crate::budget;
 use crate::context::PlanContext;
 use crate::error::Result;
 use crate::rel::expr::{conjunction, conjuncts, is_cheap};
-use crate::rel::inputs::{
-    as_input_ref, collect_inputs, for_each_input, input_ref, is_identity, replace_inputs,
-};
+use crate::rel::inputs::{as_input_ref, input_ref, is_identity, references, replace_inputs};
 use crate::rel::sink::SinkPlan;
-use crate::rel::{self, Aggregate, Rel, RelOp, RelRef, Scan, WindowSource, final_rows, size, walk};
+use crate::rel::{
+    self, Aggregate, Rel, RelOp, RelRef, Scan, WindowAggregate, WindowSource, final_rows, size,
+    walk,
+};
 
 /// All rewriting that one query needs by itself.
 ///
@@ -101,8 +102,8 @@ fn merge_over(rel: RelRef) -> RelRef {
 fn may_merge(lower: &[Expr], filter: Option<&Expr>, upper: &[Expr]) -> bool {
     let mut uses = vec![0usize; lower.len()];
     let filter = filter.and_then(rel::guard::as_written);
-    for expr in upper.iter().chain(&filter) {
-        for_each_input(expr, |index| uses[index] += 1);
+    for index in upper.iter().chain(&filter).flat_map(references) {
+        uses[index] += 1;
     }
     lower
         .iter()
@@ -119,9 +120,9 @@ fn share_searches(rel: RelRef) -> RelRef {
     let RelOp::Scan(scan) = &input.op else {
         return rel;
     };
-    let above: HashSet<Expr> = projection.iter().flat_map(searches).collect();
+    let above: HashSet<&Expr> = projection.iter().flat_map(searches).collect();
     let conditions = scan.filter.iter().flat_map(conjuncts).collect();
-    let is_own = |condition: &Expr| !searches(condition).iter().any(|it| above.contains(it));
+    let is_own = |condition: &Expr| !searches(condition).any(|search| above.contains(search));
     let (own, shared) = rel::guard::split(conditions, is_own, |condition| Some(condition.clone()));
     if shared.is_empty() {
         return rel;
@@ -136,33 +137,21 @@ fn share_searches(rel: RelRef) -> RelRef {
 }
 
 /// The calls in an expression that look for a pattern.
-fn searches(expr: &Expr) -> Vec<Expr> {
-    let mut found = Vec::new();
-    let walked = expr.apply(|node| {
-        if let Expr::ScalarFunction(call) = node
-            && call.func.name().starts_with("REGEXP")
-        {
-            found.push(node.clone());
-        }
-        Ok(TreeNodeRecursion::Continue)
-    });
-    // The closure never fails, so neither does the walk.
-    debug_assert!(walked.is_ok());
-    found
+fn searches(expr: &Expr) -> impl Iterator<Item = &Expr> {
+    tree::nodes(expr).filter(
+        |node| matches!(node, Expr::ScalarFunction(call) if call.name().starts_with("REGEXP")),
+    )
 }
 
 /// An aggregate by the window of a windowing function does the windowing itself: rows are not copied for each window.
 fn fuse_windows(rel: &RelRef) -> Option<RelRef> {
-    let RelOp::WindowAggregate {
-        input: calc,
-        window: WindowSource::Attached { start, end },
-        keys,
-        aggregates,
-        properties,
-    } = &rel.op
-    else {
+    let RelOp::WindowAggregate(aggregate) = &rel.op else {
         return None;
     };
+    let WindowSource::Attached { start, end } = &aggregate.window else {
+        return None;
+    };
+    let (calc, keys) = (&aggregate.input, &aggregate.keys);
     let RelOp::Calc(assigned, filter, projection) = &calc.op else {
         return None;
     };
@@ -170,16 +159,12 @@ fn fuse_windows(rel: &RelRef) -> Option<RelRef> {
         return None;
     };
     let width = input.columns.len();
-    let reads_window = |expr: &Expr| {
-        let mut reads = BTreeSet::new();
-        collect_inputs(expr, &mut reads);
-        reads.last().is_some_and(|last| *last >= width)
-    };
+    let reads_window = |expr: &Expr| references(expr).any(|index| index >= width);
     // The window's own columns may be read for nothing but the grouping.
     let is_bound = |at: usize, bound: usize| as_input_ref(&projection[at]) == Some(bound);
     let mut used_elsewhere = keys
         .iter()
-        .chain(aggregates.iter().flat_map(Aggregate::inputs))
+        .chain(aggregate.aggregates.iter().flat_map(Aggregate::inputs))
         .map(|index| &projection[*index])
         .chain(filter);
     if !is_bound(*start, width) || !is_bound(*end, width + 1) || used_elsewhere.any(reads_window) {
@@ -201,13 +186,11 @@ fn fuse_windows(rel: &RelRef) -> Option<RelRef> {
     window.time_column = *start;
     // From here on the aggregate's keys say it.
     window.partition = Vec::new();
-    Some(rel.with_op(RelOp::WindowAggregate {
+    Some(rel.with_op(RelOp::WindowAggregate(WindowAggregate {
         input: Rel::calc(input.clone(), filter.clone(), exprs, columns),
         window: WindowSource::Assign(window),
-        keys: keys.clone(),
-        aggregates: aggregates.clone(),
-        properties: properties.clone(),
-    }))
+        ..aggregate.clone()
+    })))
 }
 
 /// Sessions of a partition are those of a group if both have the same columns.

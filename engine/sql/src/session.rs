@@ -145,15 +145,6 @@ impl Session {
         })
     }
 
-    /// Plans all further statements within this budget, and reads schema files only from these paths.
-    pub(crate) fn limited_by(self, budget: Budget, local_paths: LocalPaths) -> Self {
-        Self {
-            budget,
-            local_paths,
-            ..self
-        }
-    }
-
     /// What the statements since the last call have ignored. Warnings about a job are in its graph.
     pub fn take_warnings(&mut self) -> Vec<String> {
         std::mem::take(&mut self.warnings)
@@ -272,10 +263,8 @@ impl Session {
         self.options = options;
         let all = statements.iter();
         let name = self.job_name(all.map(|(catalog, inserts)| (catalog, &inserts[..])));
-        let mut graph = self.on_planner_thread(|session| {
-            let mut budget = session.budget.clone();
-            budget.apply(|| plan_merged(&session.context(), statements, &name))
-        })?;
+        let plan = || plan_merged(&self.context(), statements, &name);
+        let mut graph = stack::with_large(|| self.budget.clone().apply(plan))??;
         self.add_warnings(&mut graph);
         Ok(graph)
     }
@@ -285,7 +274,8 @@ impl Session {
         statement: &Spanned,
         work: impl FnOnce(&mut Self) -> Result<T> + Send,
     ) -> Result<T> {
-        let result = self.on_planner_thread(|session| {
+        let session = &mut *self;
+        let result = stack::with_large(|| {
             let warning = iceberg::check_statement(&session.catalog, &statement.statement)?;
             let targets = session.catalog.targets(&statement.statement);
             let before = session.catalog.undo_point(&targets);
@@ -309,16 +299,11 @@ impl Session {
             session.warnings.extend(effect.warning);
             Ok(result)
         });
-        let result = result.map_err(|error| error.at_location(statement.start))?;
+        let result = result
+            .flatten()
+            .map_err(|error| error.at_location(statement.start))?;
         self.warnings.extend(statement.warnings.iter().cloned());
         Ok(result)
-    }
-
-    fn on_planner_thread<T: Send>(
-        &mut self,
-        work: impl FnOnce(&mut Self) -> Result<T> + Send,
-    ) -> Result<T> {
-        stack::with_large(|| work(self))?
     }
 
     fn context(&self) -> PlanContext<'_> {
@@ -374,13 +359,13 @@ impl Session {
                 self.options.reset_all();
                 Ok(ok("all options are reset"))
             }
-            Statement::Reset(Some((key, _))) if unknown_key(key).is_some() => {
-                self.options.forget_unknown(key);
-                Ok(ok(format!("'{key}' is reset")))
-            }
             Statement::Reset(Some((key, location))) => {
-                let result = self.options.reset(key);
-                result.map_err(|error| error.at_location(*location))?;
+                if unknown_key(key).is_some() {
+                    self.options.forget_unknown(key);
+                } else {
+                    let result = self.options.reset(key);
+                    result.map_err(|error| error.at_location(*location))?;
+                }
                 Ok(ok(format!("'{key}' is reset")))
             }
             Statement::Use { catalog, database } => {

@@ -1,5 +1,7 @@
 //! Statements of Flink SQL, parsed but not resolved.
 
+use std::collections::BTreeMap;
+
 use sqlparser::ast::{self, Ident, ObjectName};
 use sqlparser::tokenizer::Location;
 use weir_dataflow::types::LogicalField;
@@ -92,6 +94,34 @@ impl Statement {
                 | Self::RemoveJar(_)
                 | Self::ExecutePlan(_)
         )
+    }
+
+    /// The INSERTs that the statement runs, compiles or explains.
+    pub(crate) fn inserts_mut(&mut self) -> &mut [Insert] {
+        match self {
+            Self::Insert(insert) => std::slice::from_mut(insert),
+            Self::StatementSet(inserts) | Self::CompilePlan(CompilePlan { inserts, .. }) => inserts,
+            Self::Explain(explain) => match &mut explain.target {
+                ExplainTarget::Inserts(inserts) => inserts,
+                _ => &mut [],
+            },
+            _ => &mut [],
+        }
+    }
+
+    /// The statement's query, unless it belongs to an INSERT.
+    pub(crate) fn query_mut(&mut self) -> Option<&mut ast::Query> {
+        Some(match self {
+            Self::Query(query) | Self::CreateView(CreateView { query, .. }) => query,
+            Self::CreateTable(create) => &mut create.query.as_mut()?.query,
+            Self::AlterView(alter) => &mut alter.query.as_mut()?.0,
+            Self::Explain(explain) => match &mut explain.target {
+                ExplainTarget::Query(query) => query,
+                ExplainTarget::CreateTable(create) => &mut create.query.as_mut()?.query,
+                ExplainTarget::Inserts(_) => return None,
+            },
+            _ => return None,
+        })
     }
 }
 
@@ -205,24 +235,27 @@ pub enum Replace {
 pub struct ColumnDefinition {
     pub name: Ident,
     /// Where its values come from.
-    pub kind: ColumnDefinitionKind,
+    pub kind: ColumnKind,
     pub comment: Option<String>,
 }
 
-/// Where the values of a column come from.
-#[derive(Debug, Clone)]
-pub enum ColumnDefinitionKind {
-    /// name TYPE
+/// Where a column's values come from.
+#[derive(Debug, Clone, PartialEq)]
+pub enum ColumnKind {
+    /// Stored by the external system.
     Physical(LogicalField),
-    /// name TYPE METADATA [FROM 'key'] [VIRTUAL]
+    /// `METADATA [FROM 'key'] [VIRTUAL]`
     Metadata {
-        /// The declared type.
+        /// Declared type.
         field: LogicalField,
-        /// FROM 'key'
-        from: Option<String>,
+        /// The connector's key; the column's name if FROM is absent.
+        key: String,
+        /// Declared with FROM.
+        is_aliased: bool,
+        /// Not written by INSERT.
         is_virtual: bool,
     },
-    /// name AS expr
+    /// `AS expr`; its type is found by planning it. PROCTIME() makes a processing-time attribute.
     Computed(Box<Expression>),
 }
 
@@ -254,7 +287,7 @@ pub struct LikeClause {
     /// The table that is copied.
     pub source: ObjectName,
     /// In order.
-    pub rules: Vec<LikeRule>,
+    pub rules: BTreeMap<LikeFeature, LikeStrategy>,
 }
 
 /// ALTER TABLE [IF EXISTS] name change
@@ -343,15 +376,6 @@ pub enum SpaceChange {
     },
 }
 
-/// How LIKE treats one feature of the source table.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct LikeRule {
-    /// What is done.
-    pub strategy: LikeStrategy,
-    /// With what.
-    pub feature: LikeFeature,
-}
-
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LikeStrategy {
     /// Copied; the same thing in both is an error.
@@ -363,7 +387,7 @@ pub enum LikeStrategy {
 }
 
 /// What a LIKE rule is about.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum LikeFeature {
     /// Everything that has no rule of its own.
     All,

@@ -9,6 +9,7 @@ use crate::budget::{Budget, Cancellation};
 use crate::catalog::SharedCatalog;
 use crate::error::{Result, SqlError};
 use crate::java::{JavaObject, JavaResolver};
+use crate::properties::Properties;
 use crate::session::{Session, SessionDefaults, StatementResult};
 use crate::statement::{Spanned, Statement};
 use crate::{parse, stack};
@@ -35,8 +36,17 @@ pub struct Environment {
 }
 
 impl Environment {
-    pub(crate) fn session(self, defaults: SessionDefaults, budget: Budget) -> Result<Session> {
-        let mut session = Session::new(defaults)?.limited_by(budget, self.local_paths);
+    /// Parses a script, and creates the session for it. Both share one budget.
+    pub(crate) fn open(
+        self,
+        text: &str,
+        defaults: SessionDefaults,
+        properties: Option<&Properties>,
+    ) -> Result<(Session, Vec<Spanned>)> {
+        let mut budget = Budget::script(self.cancellation);
+        let statements = parse::parse_within(text, properties, &mut budget)?;
+        let mut session = Session::new(defaults)?;
+        session.limit(budget, self.local_paths);
         if !self.catalog.is_empty() {
             let reason = "only `weir sql --jobmanager` changes the shared catalog";
             session.use_shared_catalog(self.catalog.read_only(reason));
@@ -49,7 +59,7 @@ impl Environment {
         }
         session.use_batch_plan(self.batch_plan);
         session.use_python_bundle(self.python)?;
-        Ok(session)
+        Ok((session, statements))
     }
 }
 
@@ -73,9 +83,8 @@ pub fn plan_script_in(
 ) -> Result<Vec<JobGraph>> {
     // Dropping the syntax trees needs the large stack too.
     stack::with_large(|| {
-        let mut budget = Budget::script(environment.cancellation.clone());
-        let statements = parse::parse_within(text, None, &mut budget)?;
-        jobs(environment.session(defaults, budget)?, &statements)
+        let (session, statements) = environment.open(text, defaults, None)?;
+        jobs(session, &statements)
     })?
 }
 

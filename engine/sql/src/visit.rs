@@ -53,6 +53,17 @@ pub(crate) fn expressions<B>(
     nodes(node, &mut Before(&mut action))
 }
 
+/// Whether any expression in the node passes the test.
+pub(crate) fn any(node: &impl Visit, test: impl Fn(&Expr) -> bool) -> bool {
+    let found = expressions(node, |expr| {
+        if test(expr) {
+            return ControlFlow::Break(());
+        }
+        ControlFlow::Continue(())
+    });
+    found.is_break()
+}
+
 /// When a walk visits an expression, relative to those inside it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Order {

@@ -190,10 +190,8 @@ impl Binder<'_> {
         let looked_up = match self.catalog.resolve(name)? {
             Relation::Table(table) => {
                 let table = table.with_options(&hints::table_options(with_hints));
-                self.looked_up(&table).map_err(|mut error| {
-                    error.position = None;
-                    error.at(name)
-                })?
+                self.looked_up(&table)
+                    .map_err(|error| error.unlocated().at(name))?
             }
             Relation::View(_) => None,
         };
@@ -210,7 +208,7 @@ impl Binder<'_> {
                 (rel, scope)
             }
         };
-        let settings = Some(self.lookups.settings(&[shown, &own])?);
+        let settings = Some(self.lookup_settings(&[shown, &own])?);
         Ok((AsOf::new(rel, time, settings), scope))
     }
 

@@ -1,14 +1,14 @@
 //! Calls: scalar and aggregate functions, and the special syntax that stands for functions (EXTRACT, SUBSTRING ... FROM).
 
-use datafusion_common::tree_node::TreeNode;
 use datafusion_expr::Expr;
 use itertools::chain;
 use sqlparser::ast::{
     self, CeilFloorKind, DuplicateTreatment, Function, FunctionArg, FunctionArgExpr,
     FunctionArgumentList, FunctionArguments, TrimWhereField,
 };
+use weir_expr::tree;
 
-use super::composite::{self, COMPOSITE, Composite, Part, Place};
+use super::composite::{self, COMPOSITE, Composite, Place};
 use super::expr::{self, AggregateCall, Analyzer, check_condition, coerce, escape, unsupported};
 use super::python::analyze::scalar_call;
 use super::python::names::visible_names;
@@ -16,6 +16,7 @@ use super::{aggregate, json, over};
 use crate::budget;
 use crate::context::PlanContext;
 use crate::error::{Result, SqlError};
+use crate::parse::syntax;
 use crate::rel::expr::{scalar, text};
 use crate::rel::inputs::{as_input_ref, input_ref};
 use crate::rel::{self, TimeAttribute};
@@ -147,42 +148,28 @@ pub(super) fn special_form(analyzer: &mut Analyzer<'_>, expr: &ast::Expr) -> Res
             vec![text(&field.to_string()), analyzer.raw(expr)?],
         ),
         E::Position { expr: part, r#in } => ("POSITION", raws(analyzer, [part, r#in])?),
-        E::Substring { .. } | E::Overlay { .. } | E::Trim { .. } => text_form(analyzer, expr)?,
-        E::Ceil { expr, field } => ("CEIL", round(analyzer, expr, field)?),
-        E::Floor { expr, field } => ("FLOOR", round(analyzer, expr, field)?),
-        E::Array(array) => ("ARRAY", raws(analyzer, &array.elem)?),
-        E::Tuple(items) => ("ROW", raws(analyzer, items)?),
-        other => return Err(unsupported(other)),
-    };
-    scalar(name, arguments).map_err(|_| unsupported(expr))
-}
-
-/// SUBSTRING(x FROM 1 FOR 2), OVERLAY(x PLACING y FROM 1), TRIM(LEADING 'a' FROM x)
-fn text_form(analyzer: &mut Analyzer<'_>, expr: &ast::Expr) -> Result<(&'static str, Vec<Expr>)> {
-    use ast::Expr as E;
-    match expr {
         E::Substring {
-            expr: operand,
+            expr,
             substring_from,
             substring_for,
             ..
         } => {
-            let operands = chain!([operand], substring_from, substring_for);
-            Ok(("SUBSTRING", raws(analyzer, operands)?))
+            let operands = chain!([expr], substring_from, substring_for);
+            ("SUBSTRING", raws(analyzer, operands)?)
         }
         E::Overlay {
-            expr: operand,
+            expr,
             overlay_what,
             overlay_from,
             overlay_for,
         } => {
-            let operands = chain!([operand, overlay_what, overlay_from], overlay_for);
-            Ok(("OVERLAY", raws(analyzer, operands)?))
+            let operands = chain!([expr, overlay_what, overlay_from], overlay_for);
+            ("OVERLAY", raws(analyzer, operands)?)
         }
         E::Trim {
             trim_where,
             trim_what,
-            expr: operand,
+            expr,
             ..
         } => {
             let name = match trim_where {
@@ -190,10 +177,15 @@ fn text_form(analyzer: &mut Analyzer<'_>, expr: &ast::Expr) -> Result<(&'static 
                 Some(TrimWhereField::Leading) => "LTRIM",
                 Some(TrimWhereField::Trailing) => "RTRIM",
             };
-            Ok((name, raws(analyzer, chain!([operand], trim_what))?))
+            (name, raws(analyzer, chain!([expr], trim_what))?)
         }
-        other => Err(unsupported(other)),
-    }
+        E::Ceil { expr, field } => ("CEIL", round(analyzer, expr, field)?),
+        E::Floor { expr, field } => ("FLOOR", round(analyzer, expr, field)?),
+        E::Array(array) => ("ARRAY", raws(analyzer, &array.elem)?),
+        E::Tuple(items) => ("ROW", raws(analyzer, items)?),
+        other => return Err(unsupported(other)),
+    };
+    scalar(name, arguments).map_err(|_| unsupported(expr))
 }
 
 /// Several expressions in order.
@@ -282,14 +274,12 @@ fn call(analyzer: &mut Analyzer<'_>, function: &Function, whole: &ast::Expr) -> 
             if let Some(call) = json::call(analyzer, &name, list, whole)? {
                 return Ok(call);
             }
-            let arguments = list.args.iter().enumerate();
+            let arguments = list.args.iter().map(syntax::positional).enumerate();
             let arguments = arguments.map(|(index, argument)| match argument {
-                FunctionArg::Unnamed(FunctionArgExpr::Expr(ast::Expr::Identifier(unit)))
-                    if index == 0 && takes_unit(&name) =>
-                {
+                Some(ast::Expr::Identifier(unit)) if index == 0 && takes_unit(&name) => {
                     Ok(text(&unit.value))
                 }
-                FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => analyzer.raw(expr),
+                Some(expr) => analyzer.raw(expr),
                 _ => Err(refused(analyzer.context, &name, whole)),
             });
             arguments.collect::<Result<_>>()?
@@ -316,11 +306,7 @@ fn check_rowtime(analyzer: &Analyzer<'_>, arguments: &[Expr]) -> Result<()> {
 
 /// Whether an expression asks for the watermark: only SELECT and WHERE know it.
 pub(super) fn reads_watermark(expr: &Expr) -> bool {
-    let found = expr.exists(|node| {
-        Ok(matches!(node, Expr::ScalarFunction(call)
-            if call.name().eq_ignore_ascii_case(CURRENT_WATERMARK)))
-    });
-    found.unwrap_or_default()
+    tree::nodes(expr).any(|node| tree::is_call(node, CURRENT_WATERMARK))
 }
 
 /// TIMESTAMPDIFF(SECOND, a, b): the unit is a word, no column.
@@ -351,11 +337,7 @@ fn aggregate_call(
         let places = calls.into_iter().map(|mut call| {
             call.digest = expr::digest((&call.arguments, &call.filter));
             budget::charge(aggregates.len() / 8);
-            let known = aggregates.iter().position(|other| *other == call);
-            known.unwrap_or_else(|| {
-                aggregates.push(call);
-                aggregates.len() - 1
-            })
+            expr::index_of(aggregates, call)
         });
         (places.collect::<Vec<_>>(), result)
     });
@@ -388,14 +370,14 @@ fn read_composite(
         composite::compose(name, typed, &arguments, place).map_err(|error| error.at(whole))?;
     let mut calls = Vec::with_capacity(composite.parts.len());
     for part in &composite.parts {
-        let (argument, field) = analyzer
-            .coerced(part.argument.clone())
-            .map_err(|error| error.at(whole))?;
-        let part = Part {
-            function: part.function,
-            argument,
-        };
-        let call = composite::grouped_call(&part, field, is_distinct(function), filter.as_ref());
+        let argument = analyzer.coerced(part.argument.clone());
+        let arguments = vec![argument.map_err(|error| error.at(whole))?];
+        let call = AggregateCall::new(
+            part.function,
+            arguments,
+            is_distinct(function),
+            filter.clone(),
+        );
         rel::aggregate::result_type(call.function, &call.argument_types, false)
             .map_err(|error| error.at(whole))?;
         calls.push(call);
@@ -435,47 +417,30 @@ fn read_aggregate(
     check_count(name, list).map_err(|error| error.at(whole))?;
     let distinct = is_distinct(function);
     let mut arguments = Vec::new();
-    let mut argument_types = Vec::new();
     for argument in &list.args {
         match argument {
             FunctionArg::Unnamed(FunctionArgExpr::Wildcard)
                 if name == "COUNT" && !distinct && list.args.len() == 1 => {}
             FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => {
-                let (typed, field) = analyzer.typed(expr)?;
-                arguments.push(typed);
-                argument_types.push(field);
+                arguments.push(analyzer.typed(expr)?);
             }
             _ => return Err(unsupported(whole)),
         }
     }
-    rel::aggregate::result_type(name, &argument_types, false).map_err(|error| error.at(whole))?;
-    // COUNT of what is never NULL counts rows.
-    if name == "COUNT" && !distinct && argument_types.iter().all(|field| !field.nullable) {
-        arguments.clear();
-        argument_types.clear();
-    }
+    let types = Vec::from_iter(arguments.iter().map(|(_, field)| field.clone()));
+    rel::aggregate::result_type(name, &types, false).map_err(|error| error.at(whole))?;
     let filter = read_filter(analyzer, function)?;
-    Ok(AggregateCall {
-        digest: 0,
-        function: name,
-        arguments,
-        // MIN and MAX do not care, and need no set of the values then.
-        distinct: distinct && !matches!(name, "MIN" | "MAX"),
-        filter,
-        argument_types,
-        python: None,
-    })
+    Ok(AggregateCall::new(name, arguments, distinct, filter))
 }
 
 /// PROCTIME() as a whole expression: a processing-time attribute.
 pub(super) fn is_proctime(expr: &ast::Expr) -> bool {
-    matches!(expr, ast::Expr::Function(function)
-        if function.name.to_string().eq_ignore_ascii_case("PROCTIME"))
+    syntax::call_of(expr, "PROCTIME").is_some()
 }
 
 /// As [`is_proctime`], of an expression that has been read.
 pub(super) fn gives_proctime(expr: &Expr) -> bool {
-    matches!(expr, Expr::ScalarFunction(call) if call.func.name().eq_ignore_ascii_case("PROCTIME"))
+    tree::is_call(expr, "PROCTIME")
 }
 
 /// A cast that Flink does by itself when a value goes into a column of another type. It cuts nothing.

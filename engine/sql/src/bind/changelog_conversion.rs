@@ -1,8 +1,6 @@
 //! TO_CHANGELOG and FROM_CHANGELOG in FROM, as Flink 2.3 has them (FLIP-564).
 
-use sqlparser::ast::{
-    Expr, FunctionArg, FunctionArgExpr, Ident, TableFactor, Value, ValueWithSpan,
-};
+use sqlparser::ast::{Expr, FunctionArg, Ident, TableFactor};
 use weir_dataflow::RowKind;
 use weir_dataflow::types::{LogicalField, LogicalType};
 
@@ -10,10 +8,11 @@ use super::expr::coerce;
 use super::signature::{Signature, TvfInput, call, plain_arguments};
 use crate::context::PlanContext;
 use crate::error::{Result, SqlError};
+use crate::parse::syntax::{as_text, call_of, positional};
 use crate::rel::expr::{self, column};
 use crate::rel::inputs::input_ref;
 use crate::rel::sink::updating_node;
-use crate::rel::{ChangelogConversion, KINDS, Rel, RelOp, RelRef, expr_schema, final_rows};
+use crate::rel::{ChangelogConversion, Column, KINDS, Rel, RelOp, RelRef, expr_schema, final_rows};
 
 /// A call as it is written.
 pub(super) struct Conversion {
@@ -79,7 +78,7 @@ impl Conversion {
             None => KINDS.map(|(name, kind)| (name.to_owned(), kind)).to_vec(),
         };
         let skips_unknown = match values[3].filter(|_| from) {
-            Some(mode) => match text(mode) {
+            Some(mode) => match as_text(mode) {
                 Some("FAIL") => false,
                 Some("SKIP") => true,
                 _ => return Err(signature.wrong("error_handling", "'FAIL' or 'SKIP'", mode)),
@@ -97,10 +96,7 @@ impl Conversion {
 
     /// The relation that it makes of its input.
     pub fn plan(self, context: &PlanContext<'_>, mut input: RelRef) -> Result<RelRef> {
-        let mut columns = input.columns.clone();
-        for column in &mut columns {
-            column.time = None;
-        }
+        let mut columns = Vec::from_iter(input.columns.iter().map(Column::without_time));
         let name = &self.code.value;
         let place = columns.iter().position(|column| column.name == *name);
         let from = match self.from {
@@ -174,28 +170,10 @@ impl Conversion {
     }
 }
 
-fn text(value: &Expr) -> Option<&str> {
-    match value {
-        Expr::Value(ValueWithSpan {
-            value: Value::SingleQuotedString(text),
-            ..
-        }) => Some(text),
-        _ => None,
-    }
-}
-
 /// MAP['kind, kind', 'code'] of TO_CHANGELOG, MAP['code, code', 'kind'] of FROM_CHANGELOG.
 fn codes(from: bool, signature: &Signature, map: &Expr) -> Result<Vec<(String, RowKind)>> {
-    let texts = match map {
-        Expr::Function(function) if function.name.to_string().eq_ignore_ascii_case("MAP") => {
-            plain_arguments(function)
-        }
-        _ => None,
-    };
-    let text = |arg: &FunctionArg| match arg {
-        FunctionArg::Unnamed(FunctionArgExpr::Expr(value)) => text(value).map(str::to_owned),
-        _ => None,
-    };
+    let texts = call_of(map, "MAP").and_then(plain_arguments);
+    let text = |arg| positional(arg).and_then(as_text).map(str::to_owned);
     let texts: Option<Vec<String>> = texts.and_then(|args| args.iter().map(text).collect());
     let texts = texts.filter(|texts| texts.len() % 2 == 0 && !texts.is_empty());
     let texts =

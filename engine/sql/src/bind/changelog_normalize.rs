@@ -9,7 +9,7 @@ use crate::catalog::Table;
 use crate::context::PlanContext;
 use crate::error::Result;
 use crate::rel::table::{format, invalid_table};
-use crate::rel::{KeyedChanges, Rel, RelOp, RelRef};
+use crate::rel::{KeyedChanges, Rel, RelOp, RelRef, keys};
 
 /// How a table is normalized, if at all.
 pub(super) fn changes_of(
@@ -52,9 +52,7 @@ pub(super) fn normalized_as(rel: &RelRef, changed: fn(KeyedChanges) -> KeyedChan
 
 /// Whole changes of a scan. Of a deletion the scan knows the key's columns only: all others can be NULL in it, and are not behind this.
 pub(super) fn over(table: &Table, scan: Rel, changes: KeyedChanges) -> Result<RelRef> {
-    let place = |name: &String| scan.columns.iter().position(|column| column.name == *name);
-    let key: Option<Vec<usize>> = table.primary_key.iter().map(place).collect();
-    let key = key.filter(|key| !key.is_empty());
+    let key = keys::primary_key(table, &scan.columns).filter(|key| !key.is_empty());
     let key = key.ok_or_else(|| invalid_table(table, "an upsert source requires a PRIMARY KEY"))?;
     let columns = scan.columns.clone();
     let mut input = scan;

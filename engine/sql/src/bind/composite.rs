@@ -9,14 +9,13 @@ use sqlparser::ast::{
 };
 use weir_dataflow::agg::{ARRAY_AGG_IGNORE_NULLS, SQUARED_DISTANCES, Variance};
 use weir_dataflow::types::{LogicalField, LogicalType};
-use weir_expr::coerce::{KNOWN_AS, case};
+use weir_expr::coerce::{KNOWN_AS, case, types};
 
-use super::expr::{AggregateCall, Analyzer};
+use super::expr::Analyzer;
 use super::over_window::Direction;
 use crate::error::{Result, SqlError};
 use crate::rel::aggregate::is_numeric;
 use crate::rel::expr::{literal_expr, scalar, text};
-use crate::rel::inputs;
 
 /// Functions that are made of others, or have clauses of their own.
 pub(super) const COMPOSITE: [&str; 12] = [
@@ -236,10 +235,7 @@ fn one<const N: usize>(
 }
 
 fn is_text(field: &LogicalField) -> bool {
-    matches!(
-        field.logical_type,
-        LogicalType::Char(_) | LogicalType::VarChar(_) | LogicalType::Null
-    )
+    types::is_text(&field.logical_type) || field.logical_type == LogicalType::Null
 }
 
 fn listagg(mut arguments: Vec<(Expr, LogicalField)>) -> Result<Composite> {
@@ -300,11 +296,7 @@ fn percentile(mut arguments: Vec<(Expr, LogicalField)>) -> Result<Composite> {
         _ => is_numeric(&share_field),
     };
     let counts = frequency.as_ref().is_none_or(|(_, field)| {
-        use LogicalType as T;
-        matches!(
-            field.logical_type,
-            T::TinyInt | T::SmallInt | T::Int | T::BigInt | T::Null
-        )
+        types::is_integer(&field.logical_type) || field.logical_type == LogicalType::Null
     });
     if !is_numeric(&field) || !share_is_number || !counts {
         return Err(SqlError::new(
@@ -312,9 +304,7 @@ fn percentile(mut arguments: Vec<(Expr, LogicalField)>) -> Result<Composite> {
              percentages) and an optional integer frequency",
         ));
     }
-    let mut columns = std::collections::BTreeSet::new();
-    inputs::collect_inputs(&share, &mut columns);
-    if !columns.is_empty() {
+    if share.any_column_refs() {
         return Err(SqlError::new(
             "the percentage of PERCENTILE must be a constant",
         ));
@@ -425,28 +415,4 @@ fn cast(expr: Expr, to: LogicalType) -> Expr {
         Box::new(expr),
         std::sync::Arc::new(field),
     ))
-}
-
-/// A part as a call of a grouping.
-pub(super) fn grouped_call(
-    part: &Part,
-    field: LogicalField,
-    distinct: bool,
-    filter: Option<&Expr>,
-) -> AggregateCall {
-    // COUNT of what is never NULL counts rows.
-    let counts_rows = part.function == "COUNT" && !distinct && !field.nullable;
-    let (arguments, argument_types) = match counts_rows {
-        true => (Vec::new(), Vec::new()),
-        false => (vec![part.argument.clone()], vec![field]),
-    };
-    AggregateCall {
-        digest: 0,
-        function: part.function,
-        arguments,
-        distinct,
-        filter: filter.cloned(),
-        argument_types,
-        python: None,
-    }
 }

@@ -8,12 +8,12 @@ use weir_dataflow::types::LogicalField;
 
 use super::expr::Analyzer;
 use super::scope::Scope;
-use super::select_list::{SelectExpr, SelectValue};
+use super::select_list::SelectExpr;
 use crate::context::PlanContext;
 use crate::error::{Result, SqlError};
 use crate::rel::Column;
 use crate::rel::expr::column;
-use crate::rel::inputs::{as_input_ref, collect_inputs, input_ref, replace_inputs};
+use crate::rel::inputs::{as_input_ref, input_ref, references, replace_inputs};
 
 /// What becomes of a subquery's SELECT list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -59,11 +59,10 @@ pub(super) fn take_out(
     let mut analyzer = Analyzer::new(context, &in_sight, "SELECT")?;
     let (mut taken, mut kept) = (Vec::new(), Vec::new());
     for (place, item) in std::mem::take(items).into_iter().enumerate() {
-        let found = match &item.expr {
-            // What can't be typed here, such as an aggregate, is not one, or is refused later.
-            SelectValue::Written(written) => analyzer.typed(written).ok(),
-            SelectValue::Column(_) => None,
-        };
+        // What can't be typed here, such as an aggregate, is not one, or is refused later.
+        let found = item
+            .written()
+            .and_then(|written| analyzer.typed(written).ok());
         match found.filter(|(expr, _)| reads(expr, &|index| index >= inner.columns.len())) {
             Some((expr, field)) => taken.push(Mixed {
                 place,
@@ -109,9 +108,7 @@ fn widened(expr: &Expr) -> Option<usize> {
 }
 
 pub(super) fn reads(expr: &Expr, is_inner: &dyn Fn(usize) -> bool) -> bool {
-    let mut used = BTreeSet::new();
-    collect_inputs(expr, &mut used);
-    used.into_iter().any(is_inner)
+    references(expr).any(is_inner)
 }
 
 /// The subquery's columns by which conditions over `outside` columns ++ its own decide for which rows around a row is. The subquery must have been

@@ -27,10 +27,7 @@ pub(crate) fn sink(context: &PlanContext<'_>) -> Result<Option<v1::Sink>> {
     let sink = name
         .map(|name| sink_of(context, &resolve(context.catalog, name)?))
         .transpose();
-    sink.map_err(|mut error| {
-        error.message = format!("invalid '{DEAD_LETTER_TABLE}': {}", error.message);
-        error
-    })
+    sink.map_err(|error| error.about(format!("invalid '{DEAD_LETTER_TABLE}'")))
 }
 
 /// The table that the value of a setting or an option names.

@@ -10,9 +10,7 @@ use datafusion_common::{DFSchema, ScalarValue};
 use datafusion_expr::expr::InList;
 use datafusion_expr::{Case, Expr, Like, Operator};
 use itertools::Itertools;
-use sqlparser::ast::{
-    self, AccessExpr, BinaryOperator, InTarget, Subscript, UnaryOperator, Visitor,
-};
+use sqlparser::ast::{self, AccessExpr, BinaryOperator, InTarget, Subscript, UnaryOperator};
 use weir_dataflow::types::{LogicalField, LogicalType};
 use weir_expr::coerce::types::{is_integer, is_text};
 
@@ -23,6 +21,7 @@ use super::select_list::{SelectExpr, SelectValue};
 use super::{call, literal};
 use crate::context::PlanContext;
 use crate::error::{Result, SqlError};
+use crate::parse::syntax::as_text;
 use crate::rel::expr::{
     self, FIELD_ACCESS, STEPS_PER_NODE, binary, coerce_unmetered, column, literal_expr,
     spend_on_typing, text,
@@ -63,6 +62,31 @@ pub(super) struct AggregateCall {
 }
 
 impl AggregateCall {
+    /// A call of a built-in function.
+    pub fn new(
+        function: &'static str,
+        mut arguments: Vec<(Expr, LogicalField)>,
+        distinct: bool,
+        filter: Option<Expr>,
+    ) -> Self {
+        // COUNT of what is never NULL counts rows.
+        if function == "COUNT" && !distinct && arguments.iter().all(|(_, field)| !field.nullable) {
+            arguments.clear();
+        }
+        let (arguments, argument_types) = arguments.into_iter().unzip();
+        // Repetitions do not change an extreme value, so it needs no set of the values.
+        let distinct = distinct && !matches!(function, "MIN" | "MAX");
+        Self {
+            digest: 0,
+            function,
+            arguments,
+            distinct,
+            filter,
+            argument_types,
+            python: None,
+        }
+    }
+
     /// See [`aggregate::result_type`].
     pub fn result_type(&self, may_be_empty: bool) -> Result<LogicalField> {
         match &self.python {
@@ -97,26 +121,6 @@ impl<'a> Analyzer<'a> {
         })
     }
 
-    /// For a clause whose aggregates are collected.
-    pub fn with_aggregates(
-        context: &'a PlanContext<'a>,
-        scope: &'a Scope,
-        clause: &'static str,
-        aggregates: &'a mut Vec<AggregateCall>,
-        has_updates: bool,
-    ) -> Result<Self> {
-        let mut analyzer = Self::new(context, scope, clause)?;
-        analyzer.aggregates = Some(aggregates);
-        analyzer.has_updates = has_updates;
-        Ok(analyzer)
-    }
-
-    /// Collects calls with OVER as well.
-    pub fn with_overs(mut self, overs: &'a mut Overs) -> Self {
-        self.overs = Some(overs);
-        self
-    }
-
     /// The expression with Flink's coercions, and its type.
     pub fn typed(&mut self, expr: &ast::Expr) -> Result<(Expr, LogicalField)> {
         let raw = self.raw(expr)?;
@@ -137,35 +141,22 @@ impl<'a> Analyzer<'a> {
 
     /// Puts the place of the smallest part that can't be typed into an error.
     pub fn locate(&self, expr: &ast::Expr, error: SqlError) -> SqlError {
-        struct Innermost<'v> {
-            context: &'v PlanContext<'v>,
-            scope: &'v Scope,
-            schema: &'v DFSchema,
-        }
-        impl Visitor for Innermost<'_> {
-            type Break = SqlError;
-            fn post_visit_expr(&mut self, part: &ast::Expr) -> ControlFlow<SqlError> {
-                if let Err(exhausted) = budget::spend(self.scope.columns.len()) {
-                    return ControlFlow::Break(exhausted);
-                }
-                let (mut ignored, mut overs) = (Vec::new(), Overs::default());
-                let failure =
-                    Analyzer::with_aggregates(self.context, self.scope, "", &mut ignored, false)
-                        .map(|analyzer| analyzer.with_overs(&mut overs))
-                        .and_then(|mut analyzer| analyzer.raw(part))
-                        .map(|raw| coerce(self.context, raw, self.schema));
-                match failure {
-                    Ok(Err(error)) => ControlFlow::Break(error.at(part)),
-                    _ => ControlFlow::Continue(()),
-                }
+        // Operands come first, so the innermost part fails first.
+        let innermost = visit::expressions_mut(&mut expr.clone(), |part| {
+            if let Err(exhausted) = budget::spend(self.scope.columns.len()) {
+                return ControlFlow::Break(exhausted);
             }
-        }
-        let mut search = Innermost {
-            context: self.context,
-            scope: self.scope,
-            schema: &self.schema,
-        };
-        match visit::nodes(expr, &mut search) {
+            let (mut ignored, mut overs) = (Vec::new(), Overs::default());
+            let raw = Analyzer::new(self.context, self.scope, "").and_then(|mut analyzer| {
+                (analyzer.aggregates, analyzer.overs) = (Some(&mut ignored), Some(&mut overs));
+                analyzer.raw(part)
+            });
+            match raw.map(|raw| self.coerced(raw)) {
+                Ok(Err(error)) => ControlFlow::Break(error.at(part)),
+                _ => ControlFlow::Continue(()),
+            }
+        });
+        match innermost {
             ControlFlow::Break(found) if found.message == error.message => found,
             _ => error.at(expr),
         }
@@ -591,16 +582,12 @@ pub(super) fn name_in_front(root: &ast::Expr, chain: &[AccessExpr]) -> Option<Ve
 }
 
 pub(super) fn escape(escape: Option<&ast::Expr>) -> Result<Option<char>> {
-    match escape {
-        None => Ok(None),
-        Some(ast::Expr::Value(ast::ValueWithSpan {
-            value: ast::Value::SingleQuotedString(text),
-            ..
-        })) if text.chars().count() == 1 => Ok(text.chars().next()),
-        Some(other) => Err(SqlError::new(format!(
-            "ESCAPE takes one character, not {other}"
-        ))),
-    }
+    let Some(written) = escape else {
+        return Ok(None);
+    };
+    let character = as_text(written).and_then(|text| text.parse().ok());
+    let invalid = || SqlError::new(format!("ESCAPE takes one character, not {written}"));
+    character.map(Some).ok_or_else(invalid)
 }
 
 /// WHERE, HAVING, ON and FILTER take a BOOLEAN.
@@ -622,4 +609,13 @@ pub(super) fn coerce(
 ) -> Result<(Expr, LogicalField)> {
     spend_on_typing(&expr)?;
     coerce_unmetered(context, cast_arguments(context, expr, schema)?, schema)
+}
+
+/// The position of an item, which is appended unless an equal one is there.
+pub(super) fn index_of<T: PartialEq>(items: &mut Vec<T>, item: T) -> usize {
+    let known = items.iter().position(|known| *known == item);
+    known.unwrap_or_else(|| {
+        items.push(item);
+        items.len() - 1
+    })
 }

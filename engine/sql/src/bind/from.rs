@@ -8,15 +8,13 @@ use std::sync::Arc;
 
 use sqlparser::ast::{Ident, ObjectName, TableAlias, TableFactor, TableWithJoins};
 use weir_dataflow::types::{LogicalField, LogicalType};
-use weir_proto::v1::WindowKind;
 
-use self::joins::reads_below;
 pub(super) use self::joins::{append, join_kind};
 use super::batch_time::{self, NullTime};
 use super::changelog_conversion::Conversion;
 use super::expr::Analyzer;
 use super::functions::is_built_in_function;
-use super::match_recognize::{self, Clauses};
+use super::match_recognize;
 use super::python::names::visible_names;
 use super::python::table;
 use super::query::{Binder, rename};
@@ -28,8 +26,9 @@ use crate::catalog::Relation;
 use crate::context::PlanContext;
 use crate::error::{Result, SqlError};
 use crate::parse::hints;
+use crate::parse::syntax::column_aliases;
 use crate::rel::expr::column;
-use crate::rel::inputs::{self, input_ref, replace_inputs};
+use crate::rel::inputs::{self, all_inputs, input_ref, replace_inputs};
 use crate::rel::{Column, Rel, RelOp, RelRef, TimeAttribute, Window, WindowColumns, filter_by};
 use crate::statement::relation_name;
 
@@ -52,7 +51,7 @@ impl Binder<'_> {
         let width = named.1.columns.len();
         let (mine, mut correlated): (Vec<_>, Vec<_>) = conditions
             .into_iter()
-            .partition(|condition| reads_below(condition, width));
+            .partition(|condition| all_inputs(condition, |index| index < width));
         named.0 = filter_by(named.0, mine);
         for condition in with_subqueries {
             named = self.filter_with_subqueries(named, condition)?;
@@ -105,13 +104,13 @@ impl Binder<'_> {
                 .conversion(conversion?, factor)
                 .map_err(|e| e.at(factor));
         }
-        if let Some((table, clauses, alias)) = Clauses::of(factor) {
+        if let TableFactor::MatchRecognize { table, alias, .. } = factor {
             let (input, scope) = match match_recognize::query_of(table) {
                 Some(query) => aliased(self.query(query)?, None, None)?,
                 None => self.relation(table)?,
             };
-            let matches = match_recognize::plan(self.context, &clauses, input, scope);
-            return aliased(matches.map_err(|e| e.at(factor))?, None, alias);
+            let matches = match_recognize::plan(self.context, factor, input, scope);
+            return aliased(matches.map_err(|e| e.at(factor))?, None, alias.as_ref());
         }
         match factor {
             TableFactor::Table {
@@ -170,11 +169,8 @@ impl Binder<'_> {
         match self.catalog.resolve(name)? {
             Relation::Table(table) => self.read(table, name),
             Relation::View(view) => {
-                let in_view = |mut error: SqlError| {
-                    error.message = format!("view '{}': {}", view.name, error.message);
-                    error.position = None;
-                    error.at(name)
-                };
+                let subject = format!("view '{}'", view.name);
+                let in_view = |error: SqlError| error.unlocated().about(&subject).at(name);
                 let rel = self.view(view).map_err(in_view)?;
                 let names: Vec<_> = view.columns.iter().map(Ident::new).collect();
                 rename(rel, &names).map_err(in_view)
@@ -192,13 +188,7 @@ impl Binder<'_> {
     }
 
     fn window_function(&mut self, tvf: &WindowTvf) -> Result<Named> {
-        let name = match tvf.kind {
-            WindowKind::Tumble => "TUMBLE",
-            WindowKind::Hop => "HOP",
-            WindowKind::Cumulate => "CUMULATE",
-            WindowKind::Session => "SESSION",
-            WindowKind::Unspecified => return Err(SqlError::unsupported("this window type")),
-        };
+        let name = tvf.name;
         let (mut input, own) = match &tvf.input {
             TvfInput::Table(table) => (
                 self.named(table)?,
@@ -299,17 +289,9 @@ fn unknown_lateral(context: &PlanContext<'_>, name: &ObjectName) -> SqlError {
 
 /// Under its alias, or its own name.
 fn aliased(rel: RelRef, own: Option<&str>, alias: Option<&TableAlias>) -> Result<Named> {
-    let Some(alias) = alias else {
-        let scope = Scope::of_relation(own, &rel.columns);
-        return Ok((rel, scope));
-    };
-    let names: Vec<_> = alias
-        .columns
-        .iter()
-        .map(|column| column.name.clone())
-        .collect();
-    let rel = rename(rel, &names)?;
-    let scope = Scope::of_relation(Some(&alias.name.value), &rel.columns);
+    let rel = rename(rel, &column_aliases(alias))?;
+    let qualifier = alias.map(|alias| alias.name.value.as_str()).or(own);
+    let scope = Scope::of_relation(qualifier, &rel.columns);
     Ok((rel, scope))
 }
 

@@ -5,9 +5,7 @@ use std::ops::ControlFlow;
 
 use datafusion_common::ScalarValue;
 use itertools::Itertools;
-use sqlparser::ast::{
-    self, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, ObjectName,
-};
+use sqlparser::ast::{self, Expr, FunctionArguments, Ident, ObjectName};
 use weir_proto::v1::WindowKind;
 
 use super::batch_time::{self, NullTime};
@@ -17,9 +15,11 @@ use super::from::{assign, check_time_column};
 use super::grouping_sets::is_no_key;
 use super::literal;
 use super::scope::{Naming, Scope, ScopeColumn};
-use super::select_list::{SelectExpr, SelectValue};
+use super::select_aggregate::Parts;
+use super::select_list::SelectExpr;
 use crate::context::PlanContext;
 use crate::error::{Result, SqlError};
+use crate::parse::syntax;
 use crate::rel::inputs::as_input_ref;
 use crate::rel::{Column, RelRef, TimeAttribute, Window};
 use crate::visit;
@@ -28,43 +28,27 @@ use crate::visit;
 const COLUMNS: [&str; 3] = ["$window_start", "$window_end", "$window_time"];
 const CLOCK: &str = "$proctime";
 
-/// A SELECT whose grouping has become one by a window's columns.
-pub(super) struct Rewritten {
-    pub input: RelRef,
-    pub scope: Scope,
-    pub items: Vec<SelectExpr>,
-    pub group_by: Vec<Expr>,
-    pub having: Option<Expr>,
-}
-
-/// Rewrites a SELECT that groups by a window; `None` if it does not.
-pub(super) fn rewrite(
-    context: &PlanContext<'_>,
-    input: &RelRef,
-    scope: &Scope,
-    items: &[SelectExpr],
-    group_by: &[Expr],
-    having: Option<&Expr>,
-) -> Result<Option<Rewritten>> {
+/// Rewrites a SELECT that groups by a window, and returns whether it does.
+pub(super) fn rewrite(context: &PlanContext<'_>, parts: &mut Parts) -> Result<bool> {
+    let group_by = parts.group_by.clone();
     let mut calls = group_by
         .iter()
         .filter_map(|expr| Some((expr, group_window(expr)?)));
-    let Some((written, kind)) = calls.next() else {
-        return Ok(None);
+    let Some((written, (function, kind))) = calls.next() else {
+        return Ok(false);
     };
     if let Some((second, _)) = calls.next() {
         return Err(SqlError::new("GROUP BY can contain only one window").at(second));
     }
-    let Expr::Function(function) = written else {
-        return Ok(None);
-    };
     let mut from = Computed {
-        input: input.clone(),
-        scope: scope.clone(),
+        input: parts.input.clone(),
+        scope: parts.scope.clone(),
         columns: Vec::new(),
     };
-    let clock = arguments(function).and_then(|arguments| arguments.first().copied());
-    let clock = clock.filter(|time| is_proctime(time));
+    let clock = arguments(function)
+        .first()
+        .copied()
+        .filter(|time| is_proctime(time));
     let clock = clock
         .map(|time| from.add(context, time, CLOCK))
         .transpose()?;
@@ -75,51 +59,36 @@ pub(super) fn rewrite(
         window.time_column = from.input.columns.len();
         from.input =
             batch_time::with_event_time(context, from.input, named.time_column, NullTime::Dropped)?;
-        let added = from.input.columns[window.time_column].clone();
-        from.scope.columns.push(ScopeColumn::hidden(added));
+        let added = ScopeColumn::new(
+            from.input.columns[window.time_column].clone(),
+            Naming::Hidden,
+        );
+        from.scope.columns.push(added);
     }
     window.processing_time =
         check_time_column(context, &name_of(function), &from.input, window.time_column)
-            .map_err(|e| e.at(written))?;
+            .map_err(|error| error.at(written))?;
     let others: Vec<&Expr> = group_by.iter().filter(|expr| *expr != written).collect();
     if kind == WindowKind::Session {
         let keys = Vec::from_iter(others.iter().copied().filter(|expr| !is_no_key(expr)));
         window.partition = from.partition(context, &keys)?;
     }
-    let assigned = assign(from.input.clone(), window);
-    let scope = with_window(&from.scope, &assigned);
-    let grouped = GroupedBy {
-        context,
-        scope: &from.scope,
-        kind,
-        window: &named,
-        clock,
+    parts.input = assign(from.input.clone(), window);
+    parts.scope = with_window(&from.scope, &parts.input);
+
+    let is_grouped_by = |function: &ast::Function, own: WindowKind| {
+        own == kind
+            && read(context, &from.scope, function, kind, clock).is_ok_and(|window| window == named)
     };
     let mut uses_time = false;
-    let mut replace = |expr: &Expr| grouped.properties(&from.replace(expr), &mut uses_time);
-    let items = items
-        .iter()
-        .map(|item| {
-            Ok(SelectExpr {
-                name: item.name.clone(),
-                expr: match &item.expr {
-                    SelectValue::Column(index) => SelectValue::Column(*index),
-                    SelectValue::Written(expr) => SelectValue::Written(Box::new(replace(expr)?)),
-                },
-            })
-        })
-        .collect::<Result<_>>()?;
-    let having = having.map(&mut replace).transpose()?;
-    let mut group_by: Vec<Expr> = others.iter().map(|expr| from.replace(expr)).collect();
-    let bounds = if uses_time { 3 } else { 2 };
-    group_by.extend(COLUMNS[..bounds].iter().map(|name| column(name)));
-    Ok(Some(Rewritten {
-        input: assigned,
-        scope,
-        items,
-        group_by,
-        having,
-    }))
+    let items = parts.items.iter_mut().filter_map(SelectExpr::written_mut);
+    for expr in items.chain(&mut parts.having) {
+        *expr = properties(from.replace(expr), &is_grouped_by, &mut uses_time)?;
+    }
+    let bounds = &COLUMNS[..if uses_time { 3 } else { 2 }];
+    let keys = others.iter().map(|expr| from.replace(expr));
+    parts.group_by = keys.chain(bounds.iter().map(|name| column(name))).collect();
+    Ok(true)
 }
 
 /// The names behind a window.
@@ -133,11 +102,7 @@ fn with_window(scope: &Scope, assigned: &RelRef) -> Scope {
     for (name, column) in COLUMNS.iter().zip(&assigned.columns[width..]) {
         let mut column = column.clone();
         column.name = (*name).to_owned();
-        scope.columns.push(ScopeColumn {
-            qualifier: None,
-            column,
-            naming: Naming::Free,
-        });
+        scope.columns.push(ScopeColumn::new(column, Naming::Free));
     }
     scope
 }
@@ -160,11 +125,9 @@ impl Computed {
             ..crate::rel::expr::column(name, field)
         };
         self.input = crate::rel::extended(self.input.clone(), vec![(typed, added.clone())]);
-        self.scope.columns.push(ScopeColumn {
-            qualifier: None,
-            column: added,
-            naming: Naming::Free,
-        });
+        self.scope
+            .columns
+            .push(ScopeColumn::new(added, Naming::Free));
         Ok(place)
     }
 
@@ -202,11 +165,11 @@ fn name_of(function: &ast::Function) -> String {
     function.name.to_string().to_uppercase()
 }
 
-fn group_window(expr: &Expr) -> Option<WindowKind> {
+fn group_window(expr: &Expr) -> Option<(&ast::Function, WindowKind)> {
     let Expr::Function(function) = expr else {
         return None;
     };
-    kind_of(&name_of(function))
+    Some((function, kind_of(&name_of(function))?))
 }
 
 fn kind_of(name: &str) -> Option<WindowKind> {
@@ -218,15 +181,10 @@ fn kind_of(name: &str) -> Option<WindowKind> {
     }
 }
 
-fn arguments(function: &ast::Function) -> Option<Vec<&Expr>> {
-    let FunctionArguments::List(list) = &function.args else {
-        return None;
-    };
-    let arguments = list.args.iter().map(|argument| match argument {
-        FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => Some(expr),
-        _ => None,
-    });
-    arguments.collect()
+/// The arguments of a call, or none if one of them has a name or is `*`.
+fn arguments(function: &ast::Function) -> Vec<&Expr> {
+    let arguments = syntax::arguments(function).iter().map(syntax::positional);
+    arguments.collect::<Option<_>>().unwrap_or_default()
 }
 
 /// TUMBLE(time, size), HOP(time, slide, size), SESSION(time, gap), each with an offset behind it. `clock`: the column of PROCTIME().
@@ -238,7 +196,7 @@ fn read(
     clock: Option<usize>,
 ) -> Result<Window> {
     let name = name_of(function);
-    let arguments = arguments(function).unwrap_or_default();
+    let arguments = arguments(function);
     let two = kind == WindowKind::Hop;
     let (time, intervals) = arguments.split_first().ok_or_else(|| {
         SqlError::new(format!("{name} requires a time attribute and an interval"))
@@ -302,57 +260,41 @@ fn column(name: &str) -> Expr {
     Expr::Identifier(Ident::with_quote('`', name))
 }
 
-/// The window of a GROUP BY, which TUMBLE_START(...) and its like name again.
-struct GroupedBy<'a> {
-    context: &'a PlanContext<'a>,
-    scope: &'a Scope,
-    kind: WindowKind,
-    window: &'a Window,
-    clock: Option<usize>,
-}
-
-impl GroupedBy<'_> {
-    /// The same window, however it is written: `b.ts` may be `ts`, and a minute 60 seconds.
-    fn is_of(&self, function: &ast::Function, kind: WindowKind) -> bool {
-        kind == self.kind
-            && read(self.context, self.scope, function, kind, self.clock)
-                .is_ok_and(|window| window == *self.window)
-    }
-
-    /// `TUMBLE_START(ts, ...)` is the start of the window if its arguments are those of the grouping.
-    fn properties(&self, expr: &Expr, uses_time: &mut bool) -> Result<Expr> {
-        let mut expr = expr.clone();
-        let walk = visit::expressions_mut(&mut expr, |part| {
-            let Expr::Function(function) = part else {
-                return ControlFlow::Continue(());
-            };
-            let name = name_of(function);
-            let (kind, property) = name.split_once('_').unwrap_or_default();
-            let Some(kind) = kind_of(kind) else {
-                return ControlFlow::Continue(());
-            };
-            let place = match property {
-                "START" => COLUMNS[0],
-                "END" => COLUMNS[1],
-                "ROWTIME" => COLUMNS[2],
-                "PROCTIME" => {
-                    function.name = ObjectName::from(vec![Ident::new("PROCTIME")]);
-                    if let FunctionArguments::List(list) = &mut function.args {
-                        list.args.clear();
-                    }
-                    return ControlFlow::Continue(());
+/// `TUMBLE_START(ts, ...)` is the start of the window if its arguments are those of the grouping.
+fn properties(
+    mut expr: Expr,
+    is_grouped_by: &dyn Fn(&ast::Function, WindowKind) -> bool,
+    uses_time: &mut bool,
+) -> Result<Expr> {
+    let walk = visit::expressions_mut(&mut expr, |part| {
+        let Expr::Function(function) = part else {
+            return ControlFlow::Continue(());
+        };
+        let name = name_of(function);
+        let (kind, property) = name.split_once('_').unwrap_or_default();
+        let Some(kind) = kind_of(kind) else {
+            return ControlFlow::Continue(());
+        };
+        let place = match property {
+            "START" => COLUMNS[0],
+            "END" => COLUMNS[1],
+            "ROWTIME" => COLUMNS[2],
+            "PROCTIME" => {
+                function.name = ObjectName::from(vec![Ident::new("PROCTIME")]);
+                if let FunctionArguments::List(list) = &mut function.args {
+                    list.args.clear();
                 }
-                _ => return ControlFlow::Continue(()),
-            };
-            if !self.is_of(function, kind) {
-                let error =
-                    SqlError::new(format!("{name} has no matching group window in GROUP BY"));
-                return ControlFlow::Break(error.at(&*part));
+                return ControlFlow::Continue(());
             }
-            *uses_time |= place == COLUMNS[2];
-            *part = column(place);
-            ControlFlow::Continue(())
-        });
-        walk.continue_ok().map(|()| expr)
-    }
+            _ => return ControlFlow::Continue(()),
+        };
+        if !is_grouped_by(function, kind) {
+            let error = SqlError::new(format!("{name} has no matching group window in GROUP BY"));
+            return ControlFlow::Break(error.at(&*part));
+        }
+        *uses_time |= place == COLUMNS[2];
+        *part = column(place);
+        ControlFlow::Continue(())
+    });
+    walk.continue_ok().map(|()| expr)
 }

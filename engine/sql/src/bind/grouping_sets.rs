@@ -11,6 +11,7 @@ use weir_dataflow::types::{LogicalField, LogicalType};
 use weir_expr::coerce::case;
 
 use super::call::implicit_cast;
+use super::expr::index_of;
 use crate::context::PlanContext;
 use crate::error::{Result, SqlError};
 use crate::parse::group_by;
@@ -51,14 +52,7 @@ impl Grouping {
             for (set, more) in sets.iter().cartesian_product(&element) {
                 let mut joined = set.clone();
                 for key in more {
-                    let known = keys.iter().position(|known| known == key);
-                    let place = known.unwrap_or_else(|| {
-                        keys.push(key.clone());
-                        keys.len() - 1
-                    });
-                    if !joined.contains(&place) {
-                        joined.push(place);
-                    }
+                    index_of(&mut joined, index_of(&mut keys, key.clone()));
                 }
                 product.push(joined);
             }
@@ -150,9 +144,8 @@ pub(super) fn expand(
         .collect();
     let mut columns = input.columns.clone();
     for key in &some {
-        let mut nullable = keys[*key].1.clone();
+        let mut nullable = keys[*key].1.without_time();
         nullable.field.nullable = true;
-        nullable.time = None;
         columns.push(nullable);
     }
     let number = LogicalField::not_null(LogicalType::Int);

@@ -26,10 +26,8 @@ pub(super) fn of(context: &PlanContext<'_>, stream: &Table) -> Result<Option<Arc
     let Ok(Some(options)) = HistoryOptions::read(&reader) else {
         return Ok(None);
     };
-    let history = archive(context, stream, options).map_err(|mut error| {
-        error.message = format!("invalid '{TABLE}': {}", error.message);
-        in_table(stream, error)
-    })?;
+    let history = archive(context, stream, options)
+        .map_err(|error| in_table(stream, error.about(format!("invalid '{TABLE}'"))))?;
     Ok(Some(Arc::new(history)))
 }
 

@@ -1,15 +1,15 @@
 //! Time bounds in the condition of a join: `l.ts BETWEEN r.ts - INTERVAL '1' HOUR AND r.ts`.
 
 use datafusion_common::ScalarValue;
-use datafusion_common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion_expr::{BinaryExpr, Expr, Operator};
 use weir_dataflow::types::LogicalType;
+use weir_expr::tree;
 
 use crate::context::PlanContext;
 use crate::error::Result;
 use crate::rel::expr::{exact, type_of};
 use crate::rel::fold::fold;
-use crate::rel::inputs::{self, as_input_ref, replace_inputs};
+use crate::rel::inputs::{self, replace_inputs};
 use crate::rel::join::Interval;
 use crate::rel::{Column, Rel, TimeAttribute, expr_schema};
 
@@ -42,10 +42,7 @@ pub(super) fn interval(
 }
 
 fn calls_timestampadd(condition: &Expr) -> bool {
-    let found = condition.exists(|node| {
-        Ok(matches!(node, Expr::ScalarFunction(call) if call.func.name() == TIMESTAMPADD))
-    });
-    found.unwrap_or_default()
+    tree::nodes(condition).any(|node| tree::is_call(node, TIMESTAMPADD))
 }
 
 /// [`interval`] from the conditions that pass `counts`.
@@ -121,8 +118,7 @@ fn bound(condition: &Expr, columns: &[Column], width: usize) -> Result<Option<Bo
 
 /// A time attribute plus or minus constant intervals: which one, and how many milliseconds are added to it.
 fn moved_time(expr: &Expr, columns: &[Column]) -> Result<Option<(usize, i64)>> {
-    let mut used = std::collections::BTreeSet::new();
-    inputs::collect_inputs(expr, &mut used);
+    let used = inputs::read_by([expr]);
     let (Some(time), 1) = (used.first().copied(), used.len()) else {
         return Ok(None);
     };
@@ -156,24 +152,19 @@ fn moved_time(expr: &Expr, columns: &[Column]) -> Result<Option<(usize, i64)>> {
 /// Whether an expression is made of one column, sums with intervals, and casts to another precision.
 fn only_moves(expr: &Expr, time: &LogicalType, columns: &[Column]) -> Result<bool> {
     let schema = expr_schema(columns)?;
-    let (mut references, mut moves) = (0, true);
     let same_kind = |other: &LogicalType| match time {
         LogicalType::TimestampLtz(_) => matches!(other, LogicalType::TimestampLtz(_)),
         _ => matches!(other, LogicalType::Timestamp(_)),
     };
-    let walked = expr.apply(|node| {
-        references += usize::from(as_input_ref(node).is_some());
-        moves &= match node {
-            Expr::Literal(..) | Expr::Column(_) => true,
-            Expr::ScalarFunction(call) => {
-                ["__plus", "__minus", TIMESTAMPADD].contains(&call.func.name())
-            }
-            Expr::Cast(_) => type_of(node, &schema).is_ok_and(|f| same_kind(&f.logical_type)),
-            _ => false,
-        };
-        Ok(TreeNodeRecursion::Continue)
+    let moves = tree::nodes(expr).all(|node| match node {
+        Expr::Literal(..) | Expr::Column(_) => true,
+        Expr::ScalarFunction(call) => {
+            ["__plus", "__minus", TIMESTAMPADD].contains(&call.func.name())
+        }
+        Expr::Cast(_) => type_of(node, &schema).is_ok_and(|f| same_kind(&f.logical_type)),
+        _ => false,
     });
-    Ok(walked.is_ok() && moves && references == 1)
+    Ok(moves && inputs::references(expr).count() == 1)
 }
 
 fn millis(expr: &Expr) -> Option<i64> {

@@ -1,7 +1,5 @@
 //! Joins: which of the conditions are keys, and which rows meet.
 
-use std::collections::BTreeSet;
-
 use arrow::datatypes::{DataType, Schema};
 use datafusion_expr::{BinaryExpr, Expr, Operator};
 use weir_dataflow::key::KeyEncoder;
@@ -12,7 +10,7 @@ use super::interval;
 use crate::context::PlanContext;
 use crate::error::{Result, SqlError};
 use crate::rel::expr::{is_true, type_of};
-use crate::rel::inputs::{as_input_ref, collect_inputs, input_ref, replace_inputs};
+use crate::rel::inputs::{as_input_ref, input_ref, read_by, replace_inputs};
 use crate::rel::join::{Key, Sides, build};
 use crate::rel::{JoinShape, Rel, RelOp, RelRef, WindowColumns, expr_schema, final_rows};
 
@@ -136,9 +134,9 @@ pub(super) fn equality(condition: &Expr, ours: &Rel, theirs: &Rel) -> Result<Opt
         _ => return Ok(None),
     };
     let width = ours.columns.len();
-    let (left, right) = match (side(left, width), side(right, width)) {
-        (Some(Side::Left), Some(Side::Right)) => (left, right),
-        (Some(Side::Right), Some(Side::Left)) => (right, left),
+    let (left, right) = match (is_of_left(left, width), is_of_left(right, width)) {
+        (Some(true), Some(false)) => (left, right),
+        (Some(false), Some(true)) => (right, left),
         _ => return Ok(None),
     };
     let right = replace_inputs(right, |index| input_ref(index - width));
@@ -161,19 +159,9 @@ pub(super) fn equality(condition: &Expr, ours: &Rel, theirs: &Rel) -> Result<Opt
     }))
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Side {
-    Left,
-    Right,
-}
-
-fn side(expr: &Expr, width: usize) -> Option<Side> {
-    let mut used = BTreeSet::new();
-    collect_inputs(expr, &mut used);
-    let (first, last) = (used.first()?, used.last()?);
-    match (*first < width, *last < width) {
-        (true, true) => Some(Side::Left),
-        (false, false) => Some(Side::Right),
-        _ => None,
-    }
+/// Whether an expression reads the left input rather than the right one. `None` if it reads both or neither.
+fn is_of_left(expr: &Expr, width: usize) -> Option<bool> {
+    let used = read_by([expr]);
+    let (first, last) = (*used.first()? < width, *used.last()? < width);
+    (first == last).then_some(first)
 }

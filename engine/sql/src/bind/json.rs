@@ -9,6 +9,7 @@ use sqlparser::ast::{
 
 use super::expr::{Analyzer, unsupported};
 use crate::error::{Result, SqlError};
+use crate::parse::syntax::{as_text, call_of, positional};
 use crate::rel::expr::{literal_expr, scalar, text};
 
 /// A call of a function that has clauses; `None` if it is none of these.
@@ -62,7 +63,7 @@ pub(super) fn call(
 
 /// The types that Flink's functions return.
 fn check_returning(name: &str, list: &FunctionArgumentList) -> Result<()> {
-    let Some(written) = clause(list, "RETURNING").and_then(literal) else {
+    let Some(written) = clause(list, "RETURNING").and_then(as_text) else {
         return Ok(());
     };
     let is_text =
@@ -99,7 +100,7 @@ fn over_text(
         }
     }
     for (name, default) in clauses {
-        let written = clause(list, name).and_then(literal);
+        let written = clause(list, name).and_then(as_text);
         arguments.push(text(written.unwrap_or(default)));
     }
     Ok(arguments)
@@ -114,16 +115,6 @@ fn clause<'l>(list: &'l FunctionArgumentList, wanted: &str) -> Option<&'l ast::E
         } if name.value == wanted => Some(value),
         _ => None,
     })
-}
-
-fn literal(expr: &ast::Expr) -> Option<&str> {
-    match expr {
-        ast::Expr::Value(value) => match &value.value {
-            ast::Value::SingleQuotedString(text) => Some(text),
-            _ => None,
-        },
-        _ => None,
-    }
 }
 
 /// The arguments of JSON_OBJECT or JSON_ARRAY.
@@ -165,26 +156,16 @@ fn on_null(list: &FunctionArgumentList, default: &str) -> String {
 
 /// A value; the text of a nested JSON function is JSON already, any other text is a string.
 fn part(analyzer: &mut Analyzer<'_>, value: &ast::Expr, spec: &mut String) -> Result<Expr> {
-    let function = match value {
-        ast::Expr::Function(function) => Some(function),
-        _ => None,
-    };
-    let name = function.map(|function| function.name.to_string().to_ascii_uppercase());
-    match (name.as_deref(), function.map(|function| &function.args)) {
-        (Some("JSON_OBJECT" | "JSON_ARRAY"), _) => {
-            spec.push('j');
-            analyzer.raw(value)
-        }
-        (Some("JSON"), Some(ast::FunctionArguments::List(list))) => {
-            let [FunctionArg::Unnamed(FunctionArgExpr::Expr(inner))] = list.args.as_slice() else {
-                return Err(SqlError::new("JSON() requires one string argument").at(value));
-            };
-            spec.push('j');
-            analyzer.raw(inner)
-        }
-        _ => {
-            spec.push('v');
-            analyzer.raw(value)
-        }
+    if let Some(function) = call_of(value, "JSON")
+        && let ast::FunctionArguments::List(list) = &function.args
+    {
+        let Some(inner) = list.args.as_array().and_then(|[only]| positional(only)) else {
+            return Err(SqlError::new("JSON() requires one string argument").at(value));
+        };
+        spec.push('j');
+        return analyzer.raw(inner);
     }
+    let built = call_of(value, "JSON_OBJECT").or(call_of(value, "JSON_ARRAY"));
+    spec.push(if built.is_some() { 'j' } else { 'v' });
+    analyzer.raw(value)
 }

@@ -16,7 +16,7 @@ use super::expr::{Analyzer, coerce};
 use super::from::{append, join_kind};
 use super::over_window::Direction;
 use super::query::{Binder, distinct};
-use super::scope::Scope;
+use super::scope::{Scope, name_columns};
 use super::subquery::domain::stand_in;
 use super::subquery::no_rows::NoRows;
 use super::subquery::{Named, STEPS_PER_RETRY, Sub, is_distinct};
@@ -24,6 +24,7 @@ use super::{join, order_by};
 use crate::budget;
 use crate::context::PlanContext;
 use crate::error::{Result, SqlError};
+use crate::parse::syntax::{column_aliases, item_expr};
 use crate::rel::expr::{conjunction, conjuncts, is_true};
 use crate::rel::inputs::{as_input_ref, input_ref, replace_inputs};
 use crate::rel::{Column, Rank, Rel, RelRef, SortKey, expr_schema, rank, walk};
@@ -261,11 +262,9 @@ fn written(key: &ast::Expr, projection: &[SelectItem]) -> Result<ast::Expr> {
     };
     if let Some(number) = number {
         let item = number.checked_sub(1).and_then(|at| projection.get(at));
-        return match item {
-            Some(SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. }) => {
-                Ok(expr.clone())
-            }
-            _ => Err(SqlError::new(format!(
+        return match item.and_then(item_expr) {
+            Some(expr) => Ok(expr.clone()),
+            None => Err(SqlError::new(format!(
                 "ORDER BY {number} does not refer to an expression in the SELECT list"
             ))
             .at(key)),
@@ -283,16 +282,5 @@ fn written(key: &ast::Expr, projection: &[SelectItem]) -> Result<ast::Expr> {
 }
 
 pub(super) fn rename(columns: &mut [Column], alias: Option<&TableAlias>) -> Result<()> {
-    let names = alias.map_or(&[][..], |alias| &alias.columns);
-    if !names.is_empty() && names.len() != columns.len() {
-        return Err(SqlError::new(format!(
-            "the column alias list has {} names, but the query has {} columns",
-            names.len(),
-            columns.len()
-        )));
-    }
-    for (column, name) in columns.iter_mut().zip(names) {
-        column.name = name.name.value.clone();
-    }
-    Ok(())
+    name_columns(columns, &column_aliases(alias), "the query has")
 }

@@ -8,51 +8,10 @@ use weir_common::settings::{LOOKUP_CAPACITY, LOOKUP_TIMEOUT};
 use super::query::Binder;
 use super::scope::Scope;
 use crate::error::{Result, SqlError};
-use crate::options::{SessionOptions, parse_duration_ms};
+use crate::options::parse_duration_ms;
 use crate::parse::hints;
 use crate::rel::RelRef;
 use crate::rel::lookup::Settings;
-
-/// What the session and the hints of the SELECT that is planned say.
-pub(super) struct Lookups {
-    session: Settings,
-    hints: Vec<BTreeMap<String, String>>,
-}
-
-impl Lookups {
-    pub fn new(options: &SessionOptions) -> Self {
-        Self {
-            session: Settings {
-                capacity: options.value(&LOOKUP_CAPACITY),
-                timeout_ms: options.millis(&LOOKUP_TIMEOUT),
-                miss_attempts: 0,
-                miss_delay_ms: 0,
-                shuffle: false,
-            },
-            hints: Vec::new(),
-        }
-    }
-
-    /// For a query that the hints do not speak of.
-    pub fn without_hints(&self) -> Self {
-        Self {
-            session: self.session,
-            hints: Vec::new(),
-        }
-    }
-
-    /// For a table under these names. Its hint is used up.
-    pub fn settings(&mut self, names: &[&String]) -> Result<Settings> {
-        let of_table = |hint: &BTreeMap<String, String>| {
-            hint.get("table")
-                .is_some_and(|table| names.contains(&table))
-        };
-        match self.hints.iter().position(of_table) {
-            Some(at) => hinted(self.session, &self.hints.remove(at)),
-            None => Ok(self.session),
-        }
-    }
-}
 
 /// A hint that no table took.
 fn unused(hint: &BTreeMap<String, String>) -> SqlError {
@@ -66,13 +25,29 @@ fn unused(hint: &BTreeMap<String, String>) -> SqlError {
 }
 
 impl Binder<'_> {
+    /// The settings for a table under these names. Its hint is used up.
+    pub(super) fn lookup_settings(&mut self, names: &[&String]) -> Result<Settings> {
+        let session = Settings {
+            capacity: self.context.options.value(&LOOKUP_CAPACITY),
+            timeout_ms: self.context.options.millis(&LOOKUP_TIMEOUT),
+            miss_attempts: 0,
+            miss_delay_ms: 0,
+            shuffle: false,
+        };
+        let mut tables = self.lookup_hints.iter().map(|hint| hint.get("table"));
+        match tables.position(|table| table.is_some_and(|table| names.contains(&table))) {
+            Some(at) => hinted(session, &self.lookup_hints.remove(at)),
+            None => Ok(session),
+        }
+    }
+
     /// FROM and WHERE of a SELECT, whose hints speak of the tables there.
     pub(super) fn plan_from(&mut self, select: &Select) -> Result<(RelRef, Scope)> {
         let own = hints::of_select(select)?;
         self.state_ttl_ms = own.state_ttl_ms;
-        let outer = std::mem::replace(&mut self.lookups.hints, own.lookup);
+        let outer = std::mem::replace(&mut self.lookup_hints, own.lookup);
         let planned = self.from(&select.from, select.selection.as_ref());
-        let own = std::mem::replace(&mut self.lookups.hints, outer);
+        let own = std::mem::replace(&mut self.lookup_hints, outer);
         // As in Flink: of a single table a hint says nothing.
         let is_joined = select.from.len() > 1 || select.from.iter().any(|f| !f.joins.is_empty());
         match own.first() {

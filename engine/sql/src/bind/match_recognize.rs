@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use datafusion_common::ScalarValue;
 use sqlparser::ast::{
-    self, AfterMatchSkip, FunctionArg, Ident, MatchRecognizePattern, MatchRecognizeSymbol, Measure,
+    self, AfterMatchSkip, FunctionArg, Ident, MatchRecognizePattern, MatchRecognizeSymbol,
     OrderByExpr, RepetitionQuantifier, RowsPerMatch, SymbolDefinition, TableFactor,
 };
 use weir_proto::v1::match_recognize::Skip;
@@ -24,49 +24,6 @@ use crate::rel::{
     Column, MatchRecognize, PatternVariable, Rel, RelOp, RelRef, SortKey, TimeAttribute, final_rows,
 };
 
-/// The parts of the syntax tree.
-pub(super) struct Clauses<'a> {
-    partition_by: &'a [ast::Expr],
-    order_by: &'a [OrderByExpr],
-    measures: &'a [Measure],
-    rows_per_match: Option<&'a RowsPerMatch>,
-    after: Option<&'a AfterMatchSkip>,
-    pattern: &'a MatchRecognizePattern,
-    definitions: &'a [SymbolDefinition],
-}
-
-impl<'a> Clauses<'a> {
-    /// With the table that is matched, and the alias.
-    pub fn of(
-        factor: &'a TableFactor,
-    ) -> Option<(&'a TableFactor, Self, Option<&'a ast::TableAlias>)> {
-        let TableFactor::MatchRecognize {
-            table,
-            partition_by,
-            order_by,
-            measures,
-            rows_per_match,
-            after_match_skip,
-            pattern,
-            symbols,
-            alias,
-        } = factor
-        else {
-            return None;
-        };
-        let clauses = Self {
-            partition_by,
-            order_by,
-            measures,
-            rows_per_match: rows_per_match.as_ref(),
-            after: after_match_skip.as_ref(),
-            pattern,
-            definitions: symbols,
-        };
-        Some((table, clauses, alias.as_ref()))
-    }
-}
-
 /// The query that stands in front of MATCH_RECOGNIZE in the place of a table.
 pub(super) fn query_of(table: &TableFactor) -> Option<&ast::Query> {
     use ast::FunctionArgExpr::Expr as Value;
@@ -83,10 +40,23 @@ pub(super) fn query_of(table: &TableFactor) -> Option<&ast::Query> {
 /// The relation of the matches in `input`, whose names are `scope`'s.
 pub(super) fn plan(
     context: &PlanContext<'_>,
-    clauses: &Clauses<'_>,
+    factor: &TableFactor,
     mut input: RelRef,
     mut scope: Scope,
 ) -> Result<RelRef> {
+    let TableFactor::MatchRecognize {
+        partition_by,
+        order_by,
+        measures,
+        rows_per_match,
+        after_match_skip,
+        pattern,
+        symbols,
+        ..
+    } = factor
+    else {
+        return Err(SqlError::new("internal error: expected MATCH_RECOGNIZE"));
+    };
     input = final_rows::if_batch(context.options, input);
     if input.updating {
         return Err(SqlError::new(
@@ -94,15 +64,14 @@ pub(super) fn plan(
              be append-only",
         ));
     }
-    if let Some(RowsPerMatch::AllRows(_)) = clauses.rows_per_match {
+    if let Some(RowsPerMatch::AllRows(_)) = rows_per_match {
         return Err(SqlError::unsupported("ALL ROWS PER MATCH").hint("use ONE ROW PER MATCH"));
     }
-    let partition = clauses
-        .partition_by
+    let partition = partition_by
         .iter()
         .map(|expr| plain_column(context, &scope, expr, "PARTITION BY"));
     let partition = partition.collect::<Result<Vec<_>>>()?;
-    let (mut time, mut order) = order(context, clauses.order_by, &scope)?;
+    let (mut time, mut order) = order(context, order_by, &scope)?;
     if batch_time::is_plain_time(context, &input.columns[time]) {
         // The timestamp may have more digits than event time.
         let exact = SortKey {
@@ -117,8 +86,8 @@ pub(super) fn plan(
         scope.columns.extend(added.columns);
     }
     let mut variables = Vec::new();
-    flatten(clauses.pattern, &mut variables)?;
-    let (definitions, within_ms) = definitions(clauses.definitions, &variables)?;
+    flatten(pattern, &mut variables)?;
+    let (definitions, within_ms) = definitions(symbols, &variables)?;
     check_last(&variables)?;
 
     let names = variables.iter().map(|variable| variable.name.clone());
@@ -127,8 +96,8 @@ pub(super) fn plan(
     for (variable, definition) in definitions {
         conditions.insert(variable, values.take_out(definition)?);
     }
-    let measured = clauses.measures.iter();
-    let measured: Vec<(ast::Expr, &Ident)> = measured
+    let measured: Vec<(ast::Expr, &Ident)> = measures
+        .iter()
         .map(|measure| Ok((values.take_out(&measure.expr)?, &measure.alias)))
         .collect::<Result<_>>()?;
 
@@ -153,7 +122,7 @@ pub(super) fn plan(
         measures.push(typed);
         columns.push(out);
     }
-    let skip = skip(clauses.after, &variables)?;
+    let skip = skip(after_match_skip.as_ref(), &variables)?;
     let processing_time = input.columns[time].time == Some(TimeAttribute::Proctime);
     let op = RelOp::MatchRecognize(MatchRecognize {
         input,

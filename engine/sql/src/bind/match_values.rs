@@ -2,7 +2,6 @@
 
 use std::ops::ControlFlow;
 
-use datafusion_expr::Expr;
 use sqlparser::ast::{
     self, AccessExpr, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, Subscript, VisitorMut,
 };
@@ -14,13 +13,13 @@ use weir_proto::v1::match_value::Pick;
 use super::aggregate;
 use super::call::{is_distinct, takes_unit};
 use super::composite::{self, SORTED_ARRAY_AGG};
-use super::expr::{Analyzer, name_in_front};
+use super::expr::{Analyzer, index_of, name_in_front};
 use super::scope::Scope;
 use crate::context::PlanContext;
 use crate::error::{Result, SqlError};
+use crate::parse::syntax::{self, text};
 use crate::rel::expr::column;
-use crate::rel::inputs::input_ref;
-use crate::rel::{self, Column, Label, MatchValue, Rel, RelRef};
+use crate::rel::{self, Column, Label, MatchValue, Projection, RelRef};
 use crate::visit;
 
 /// A value as it is asked for: of a variable's rows, or of all.
@@ -57,7 +56,6 @@ pub(super) struct Values {
     variables: Vec<String>,
     time_column: String,
     asked: Vec<Asked>,
-    error: Option<SqlError>,
 }
 
 impl Values {
@@ -67,26 +65,19 @@ impl Values {
             variables,
             time_column,
             asked: Vec::new(),
-            error: None,
         }
     }
 
     pub fn take_out(&mut self, expr: &ast::Expr) -> Result<ast::Expr> {
         let mut expr = expr.clone();
         let _ = visit::nodes_mut(&mut expr, &mut OnlyColumns);
-        let _ = visit::nodes_mut(&mut expr, self);
-        match self.error.take() {
-            Some(error) => Err(error.at(&expr)),
-            None => Ok(expr),
-        }
+        let taken = visit::nodes_mut(&mut expr, self).continue_ok();
+        taken.map_err(|error| error.at(&expr))?;
+        Ok(expr)
     }
 
     fn ask(&mut self, asked: Asked) -> ast::Expr {
-        let known = self.asked.iter().position(|known| *known == asked);
-        let index = known.unwrap_or_else(|| {
-            self.asked.push(asked);
-            self.asked.len() - 1
-        });
+        let index = index_of(&mut self.asked, asked);
         ast::Expr::Identifier(Ident::new(name_of(index)))
     }
 
@@ -105,7 +96,8 @@ impl Values {
 
     fn call(&mut self, function: &ast::Function) -> Result<Option<ast::Expr>> {
         let name = function.name.to_string().to_uppercase();
-        let arguments = arguments(function);
+        let given = syntax::arguments(function).iter();
+        let arguments = Vec::from_iter(given.filter_map(syntax::positional).cloned());
         match name.as_str() {
             "FIRST" => return self.navigation(Pick::First, &name, &arguments).map(Some),
             "LAST" => return self.navigation(Pick::Last, &name, &arguments).map(Some),
@@ -223,7 +215,7 @@ impl Values {
     /// LISTAGG(x [, separator]) joins the collected values.
     fn listagg(&mut self, function: &ast::Function, arguments: &[ast::Expr]) -> Result<ast::Expr> {
         let (argument, separator) = match arguments {
-            [argument] => (argument, text(&Ident::new(","))),
+            [argument] => (argument, text(",")),
             [argument, separator @ ast::Expr::Value(_)] => (argument, separator.clone()),
             _ => {
                 return Err(SqlError::new(
@@ -234,7 +226,7 @@ impl Values {
         let (variable, argument) = self.strip(argument)?;
         let collected = self.aggregate(variable, ARRAY_AGG_IGNORE_NULLS, Some(argument));
         let mut join = function.clone();
-        join.name = ast::ObjectName::from(vec![Ident::new("ARRAY_JOIN")]);
+        join.name = Ident::new("ARRAY_JOIN").into();
         if let FunctionArguments::List(list) = &mut join.args {
             let unnamed = |expr| FunctionArg::Unnamed(FunctionArgExpr::Expr(expr));
             list.args = vec![unnamed(collected), unnamed(separator)];
@@ -281,16 +273,13 @@ impl Values {
 }
 
 impl VisitorMut for Values {
-    type Break = ();
+    type Break = SqlError;
 
-    fn pre_visit_expr(&mut self, expr: &mut ast::Expr) -> ControlFlow<()> {
+    fn pre_visit_expr(&mut self, expr: &mut ast::Expr) -> ControlFlow<SqlError> {
         match self.value(expr) {
             Ok(Some(value)) => *expr = value,
             Ok(None) => {}
-            Err(error) => {
-                self.error = Some(error.at(expr));
-                return ControlFlow::Break(());
-            }
+            Err(error) => return ControlFlow::Break(error.at(expr)),
         }
         ControlFlow::Continue(())
     }
@@ -311,7 +300,7 @@ impl VisitorMut for OnlyColumns {
                         list.args.first_mut()
                     && let ast::Expr::Identifier(name) = unit
                 {
-                    *unit = text(name);
+                    *unit = text(&name.value);
                 }
             }
             ast::Expr::CompoundFieldAccess { root, access_chain } => {
@@ -321,7 +310,7 @@ impl VisitorMut for OnlyColumns {
                 }
                 for access in access_chain {
                     if let AccessExpr::Dot(ast::Expr::Identifier(name)) = access {
-                        let index = text(name);
+                        let index = text(&name.value);
                         *access = AccessExpr::Subscript(Subscript::Index { index });
                     }
                 }
@@ -330,10 +319,6 @@ impl VisitorMut for OnlyColumns {
         }
         ControlFlow::Continue(())
     }
-}
-
-fn text(name: &Ident) -> ast::Expr {
-    ast::Expr::value(ast::Value::SingleQuotedString(name.value.clone()))
 }
 
 /// Takes variables away from in front of columns.
@@ -401,17 +386,6 @@ fn name_of(value: usize) -> String {
     format!("${value}")
 }
 
-fn arguments(function: &ast::Function) -> Vec<ast::Expr> {
-    let FunctionArguments::List(list) = &function.args else {
-        return Vec::new();
-    };
-    let given = list.args.iter().filter_map(|argument| match argument {
-        FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => Some(expr.clone()),
-        _ => None,
-    });
-    given.collect()
-}
-
 /// `A.*`, which would be read as all rows.
 fn has_variable_wildcard(function: &ast::Function) -> bool {
     let is_one = |argument: &FunctionArg| {
@@ -420,7 +394,7 @@ fn has_variable_wildcard(function: &ast::Function) -> bool {
             FunctionArg::Unnamed(FunctionArgExpr::QualifiedWildcard(_))
         )
     };
-    matches!(&function.args, FunctionArguments::List(list) if list.args.iter().any(is_one))
+    syntax::arguments(function).iter().any(is_one)
 }
 
 fn whole(expr: &ast::Expr) -> Result<u32> {
@@ -444,9 +418,7 @@ pub(super) fn resolve(
     scope: &Scope,
     time: usize,
 ) -> Result<Resolved> {
-    let width = input.columns.len();
-    let mut projection: Vec<Expr> = (0..width).map(input_ref).collect();
-    let mut columns = input.columns.clone();
+    let mut projection = Projection::of(&input);
     let mut values = Vec::with_capacity(asked.len());
     let mut value_columns = Vec::with_capacity(asked.len());
     // Numbers the arguments, whose names identify the operator. The parts of a variance stand for it.
@@ -456,29 +428,23 @@ pub(super) fn resolve(
         if let Some(argument) = &asked.argument {
             let (typed, field) =
                 Analyzer::new(context, scope, "MATCH_RECOGNIZE")?.typed(argument)?;
-            let at = projection.iter().position(|known| *known == typed);
-            of = Some(at.unwrap_or_else(|| {
-                projection.push(typed);
-                columns.push(column(&format!("{}{number}", MatchValue::ARGUMENT), field));
-                columns.len() - 1
-            }));
+            let name = format!("{}{number}", MatchValue::ARGUMENT);
+            of = Some(projection.add(typed, column(&name, field)));
         }
         number += usize::from(Variance::of(asked.function).is_none());
-        let field = match (asked.pick, of) {
-            (Pick::Aggregate, of) => {
-                let arguments: Vec<LogicalField> =
-                    of.iter().map(|at| columns[*at].field.clone()).collect();
-                rel::aggregate::result_type(asked.function, &arguments, true)?
+        let argument = of.map(|at| projection.columns[at].field.clone());
+        let field = match (asked.pick, argument) {
+            (Pick::Aggregate, argument) => {
+                rel::aggregate::result_type(asked.function, argument.as_slice(), true)?
             }
-            (_, Some(at)) => LogicalField::nullable(columns[at].field.logical_type.clone()),
+            (_, Some(argument)) => LogicalField::nullable(argument.logical_type),
             (_, None) => return Err(SqlError::new("the argument must reference a column")),
         };
         let is_time = of == Some(time) && asked.variable.is_none() && asked.offset == 0;
         let mut value_column = column(&name_of(index), field);
-        value_column.time = match is_time && asked.pick == Pick::Last {
-            true => input.columns[time].time,
-            false => None,
-        };
+        value_column.time = input.columns[time]
+            .time
+            .filter(|_| is_time && asked.pick == Pick::Last);
         value_column.label = Label(Some(asked.text(&variables)));
         value_columns.push(value_column);
         values.push(MatchValue {
@@ -489,9 +455,5 @@ pub(super) fn resolve(
             column: of,
         });
     }
-    let input = match columns.len() > width {
-        true => Rel::calc(input, None, projection, columns),
-        false => input,
-    };
-    Ok((input, values, value_columns))
+    Ok((projection.extending(input), values, value_columns))
 }

@@ -13,8 +13,8 @@ use super::query::Binder;
 use super::scope::Scope;
 use crate::context::PlanContext;
 use crate::error::{Result, SqlError};
-use crate::rel::expr::column;
-use crate::rel::inputs::input_ref;
+use crate::parse::syntax::item_expr;
+use crate::rel::expr::{column, integer, literal_expr};
 use crate::rel::{Rel, RelRef, SortKey, TimeAttribute, is_bounded, rank, sorted};
 
 /// How many rows, and how many in front of them are left out.
@@ -54,8 +54,7 @@ impl Binder<'_> {
         if sorted.columns.len() == body.columns.len() {
             return Ok(sorted);
         }
-        let projection = (0..body.columns.len()).map(input_ref).collect();
-        Ok(Rel::calc(sorted, None, projection, body.columns.clone()))
+        Ok(Rel::leading(sorted, None, body.columns.clone()))
     }
 
     /// The body with columns to sort by, behind its own.
@@ -161,12 +160,7 @@ fn selected(query: &Query, expr: &ast::Expr) -> Option<usize> {
         return None;
     };
     let mut items = select.projection.iter();
-    let at = items.position(|item| match item {
-        SelectItem::UnnamedExpr(listed) | SelectItem::ExprWithAlias { expr: listed, .. } => {
-            listed == expr
-        }
-        _ => false,
-    })?;
+    let at = items.position(|item| item_expr(item) == Some(expr))?;
     // A wildcard is any number of columns.
     let is_wildcard = |item: &SelectItem| {
         matches!(
@@ -249,11 +243,8 @@ fn rows(expr: &ast::Expr) -> Result<u64> {
         ast::Expr::Value(value) => literal::value(&value.value).ok(),
         _ => None,
     };
-    let rows = match value {
-        Some(ScalarValue::Int32(Some(rows))) => u64::try_from(rows).ok(),
-        Some(ScalarValue::Int64(Some(rows))) => u64::try_from(rows).ok(),
-        _ => None,
-    };
+    let rows = value.and_then(|value| integer(&literal_expr(value)));
+    let rows = rows.and_then(|rows| u64::try_from(rows).ok());
     rows.ok_or_else(|| {
         SqlError::new("LIMIT, OFFSET and FETCH require a non-negative integer literal").at(expr)
     })

@@ -5,7 +5,6 @@
 use std::collections::BTreeSet;
 
 use arrow::datatypes::DataType;
-use datafusion_common::tree_node::{Transformed, TreeNode};
 use datafusion_common::{Column as DfColumn, ScalarValue};
 use datafusion_expr::Expr;
 use sqlparser::ast::{
@@ -16,6 +15,7 @@ use sqlparser::tokenizer::Location;
 use weir_dataflow::agg::{UNREAD_SUM, Variance};
 use weir_dataflow::types::{LogicalField, LogicalType};
 use weir_expr::coerce::types::{check_order, common_type};
+use weir_expr::tree;
 
 use super::call::{check_count, gives_proctime, written_call};
 use super::composite::{self, COMPOSITE, Composite, Place};
@@ -24,11 +24,11 @@ use super::over_window::{Window, may_be_empty, read_window, resolve};
 use super::python::aggregate::{self, COLLECTING};
 use crate::budget;
 use crate::error::{Result, SqlError};
-use crate::rel::expr::{column, literal_expr};
+use crate::rel::expr::{column, integer, literal_expr};
 use crate::rel::inputs::{as_input_ref, input_ref};
 use crate::rel::over::BATCH_ONLY;
 use crate::rel::{
-    self, Aggregate, Column, Over, OverCall, Rel, RelOp, RelRef, TimeAttribute, text,
+    self, Aggregate, Column, Over, OverCall, Projection, Rel, RelOp, RelRef, TimeAttribute, text,
 };
 
 /// Functions that there are with OVER only.
@@ -154,7 +154,10 @@ fn read(
         return calls_of(analyzer, function_name, composite, function, spec);
     }
     if let Some(name) = COMPOSITE.iter().find(|name| **name == function_name) {
-        return read_composite(analyzer, name, function, spec);
+        let arguments = composite::arguments(name, function)?;
+        let composite =
+            composite::compose(name, arguments.typed(analyzer)?, &arguments, Place::Over)?;
+        return calls_of(analyzer, name, composite, function, spec);
     }
     let is_shift = matches!(function_name, "LAG" | "LEAD");
     if (function.null_treatment.is_some() && !is_shift) || !function.within_group.is_empty() {
@@ -200,19 +203,6 @@ fn read(
     Ok((vec![call], None))
 }
 
-/// A call of a function that is made of others.
-fn read_composite(
-    analyzer: &mut Analyzer<'_>,
-    name: &'static str,
-    function: &Function,
-    spec: &WindowSpec,
-) -> Result<(Vec<Call>, Option<Composite>)> {
-    let arguments = composite::arguments(name, function)?;
-    let typed = arguments.typed(analyzer)?;
-    let composite = composite::compose(name, typed, &arguments, Place::Over)?;
-    calls_of(analyzer, name, composite, function, spec)
-}
-
 fn calls_of(
     analyzer: &mut Analyzer<'_>,
     name: &'static str,
@@ -236,18 +226,10 @@ fn calls_of(
     Ok((calls.collect(), Some(composite)))
 }
 
-fn integer_literal(expr: &Expr) -> Option<i64> {
-    match expr {
-        Expr::Literal(ScalarValue::Int32(Some(value)), _) => Some((*value).into()),
-        Expr::Literal(ScalarValue::Int64(Some(value)), _) => Some(*value),
-        _ => None,
-    }
-}
-
 /// NTILE(buckets)
 fn take_buckets(arguments: &mut Vec<Expr>) -> Result<i64> {
     let buckets = arguments.pop().filter(|_| arguments.is_empty());
-    let buckets = buckets.as_ref().and_then(integer_literal);
+    let buckets = buckets.as_ref().and_then(integer);
     buckets.filter(|buckets| *buckets > 0).ok_or_else(|| {
         SqlError::new("NTILE requires one argument, which must be a positive integer literal")
     })
@@ -265,7 +247,7 @@ fn take_offset(function: &str, arguments: &mut Vec<Expr>) -> Result<i64> {
         return Ok(1);
     }
     let offset = arguments.remove(1);
-    if let Some(offset) = integer_literal(&offset) {
+    if let Some(offset) = integer(&offset) {
         return Ok(offset);
     }
     arguments.resize(2, literal_expr(ScalarValue::Null));
@@ -316,15 +298,12 @@ impl Overs {
         let Some((first, place)) = calls.first().map(|call| &self.calls[*call]) else {
             return Ok(rel);
         };
-        let mut before = Before {
-            rel,
-            added: Vec::new(),
-        };
+        let mut before = Projection::of(&rel);
         let located = |error: SqlError| error.at_location(*place);
         let window = &first.window;
         let mut partition = Vec::with_capacity(window.partition.len());
         for expr in &window.partition {
-            let at = before.add(typed(expr).map_err(located)?);
+            let at = position(&mut before, typed(expr).map_err(located)?);
             if !partition.contains(&at) {
                 partition.push(at);
             }
@@ -334,7 +313,7 @@ impl Overs {
             let key = typed(expr).map_err(located)?;
             check_order("ORDER BY", &key.1.logical_type)
                 .map_err(|error| located(SqlError::of(error)))?;
-            order.push(direction.by(before.add(key)));
+            order.push(direction.by(position(&mut before, key)));
         }
         let mut over_calls = Vec::with_capacity(calls.len());
         let mut results = Vec::with_capacity(calls.len());
@@ -348,7 +327,7 @@ impl Overs {
             over_calls.push(call);
             results.push(result);
         }
-        let input = before.relation();
+        let input = before.extending(rel);
         let mut columns = input.columns.clone();
         columns.extend(results);
         let window_columns = input.window;
@@ -369,25 +348,23 @@ impl Overs {
         if places.is_empty() {
             return expr;
         }
-        let place_of = |node: &Expr| match node {
-            Expr::Column(column) if column.relation.is_none() => {
-                let call: usize = column.name.strip_prefix("$over")?.parse().ok()?;
-                places.get(call)
-            }
-            _ => None,
-        };
-        let replaced = expr.clone().transform_up(|node| {
-            Ok(match place_of(&node) {
-                Some(place) => Transformed::yes(input_ref(*place)),
-                None => Transformed::no(node),
-            })
-        });
-        // The closure never fails, so neither does the walk.
-        replaced.map_or(expr, |replaced| replaced.data)
+        tree::replace(expr, |node| {
+            let call: usize = node
+                .try_as_col()?
+                .name
+                .strip_prefix("$over")?
+                .parse()
+                .ok()?;
+            places.get(call).copied().map(input_ref)
+        })
     }
 }
 
-fn type_call(call: &Call, before: &mut Before, typed: &Typed<'_>) -> Result<(OverCall, Column)> {
+fn type_call(
+    call: &Call,
+    before: &mut Projection,
+    typed: &Typed<'_>,
+) -> Result<(OverCall, Column)> {
     let mut arguments = Vec::with_capacity(call.arguments.len());
     let mut types: Vec<LogicalField> = Vec::with_capacity(call.arguments.len());
     let shared = match (call.function, call.arguments.as_slice()) {
@@ -402,7 +379,7 @@ fn type_call(call: &Call, before: &mut Before, typed: &Typed<'_>) -> Result<(Ove
             (expr, field) = typed(&converted(argument, shared))?;
         }
         types.push(field.clone());
-        arguments.push(before.add((expr, field)));
+        arguments.push(position(before, (expr, field)));
     }
     if Variance::of(call.function).is_some() {
         types.truncate(1);
@@ -419,7 +396,7 @@ fn type_call(call: &Call, before: &mut Before, typed: &Typed<'_>) -> Result<(Ove
             function: call.function.to_owned(),
             arguments,
             distinct: call.distinct,
-            filter: filter.map(|condition| before.add(condition)),
+            filter: filter.map(|condition| position(before, condition)),
             python: None,
         },
         offset: call.offset,
@@ -516,33 +493,13 @@ fn result_type(call: &Call, arguments: &[LogicalField]) -> Result<LogicalField> 
     }
 }
 
-/// What stands in front of a call with OVER: the relation's columns, and those that it reads besides.
-struct Before {
-    rel: RelRef,
-    added: Vec<(Expr, Column)>,
-}
-
-impl Before {
-    fn add(&mut self, (expr, field): (Expr, LogicalField)) -> usize {
-        if let Some(index) = as_input_ref(&expr) {
-            return index;
-        }
-        let width = self.rel.columns.len();
-        if let Some(known) = self.added.iter().position(|(known, _)| *known == expr) {
-            return width + known;
-        }
-        let name = text::expr(&expr, &self.rel.columns);
-        let mut computed = column(&name, field);
-        // ORDER BY PROCTIME()
-        computed.time = gives_proctime(&expr).then_some(TimeAttribute::Proctime);
-        self.added.push((expr, computed));
-        width + self.added.len() - 1
+/// The position of a value among the columns in front of a call with OVER. It is computed there unless it is a column.
+fn position(before: &mut Projection, (expr, field): (Expr, LogicalField)) -> usize {
+    if let Some(known) = as_input_ref(&expr).or_else(|| before.position(&expr)) {
+        return known;
     }
-
-    fn relation(self) -> RelRef {
-        if self.added.is_empty() {
-            return self.rel;
-        }
-        rel::extended(self.rel, self.added)
-    }
+    let mut computed = column(&text::expr(&expr, &before.columns), field);
+    // PROCTIME() is a time attribute wherever it is computed.
+    computed.time = gives_proctime(&expr).then_some(TimeAttribute::Proctime);
+    before.push(expr, computed)
 }

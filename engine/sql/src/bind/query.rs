@@ -1,7 +1,7 @@
 //! Queries: WITH, set operations, SELECT without aggregates; what a query is named and refused by.
 
 use std::cell::RefCell;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::rc::Rc;
 
 use datafusion_expr::Expr;
@@ -11,19 +11,21 @@ use sqlparser::ast::{
 use weir_dataflow::types::LogicalField;
 
 use super::expr::{Analyzer, check_condition, coerce};
-use super::lookup::Lookups;
 use super::over::Overs;
-use super::scope::Scope;
+use super::scope::{Scope, name_columns};
+use super::select_aggregate::Parts;
 use super::select_list::{SelectExpr, SelectValue, expand};
 use super::set_operation::{self, SetOperation};
+use super::subquery::Named;
 use super::{aliases, call, group_window, select_aggregate, values};
 use crate::catalog::{Catalog, Space, View};
 use crate::context::PlanContext;
 use crate::error::{Result, SqlError};
+use crate::parse::syntax::column_aliases;
 use crate::rel::expr::column;
 use crate::rel::inputs::{self, input_ref};
 use crate::rel::window_firing::Firing;
-use crate::rel::{Column, Rel, RelOp, RelRef, TimeAttribute, expr_schema, size};
+use crate::rel::{Column, Projection, Rel, RelOp, RelRef, TimeAttribute, expr_schema, size};
 use crate::{budget, visit};
 
 /// Views may name views; deeper than this is a circle.
@@ -39,7 +41,7 @@ pub(crate) struct Binder<'a> {
     pub context: &'a PlanContext<'a>,
     /// Resolves table names, with the database of the enclosing view in use. Functions use `context.catalog`.
     pub catalog: &'a Catalog,
-    pub(super) lookups: Lookups,
+    pub(super) lookup_hints: Vec<BTreeMap<String, String>>,
     /// WITH: the innermost scope last.
     ctes: Vec<HashMap<String, RelRef>>,
     /// Shared with the binders of the views.
@@ -60,7 +62,7 @@ impl<'a> Binder<'a> {
         Self {
             context,
             catalog: context.catalog,
-            lookups: Lookups::new(context.options),
+            lookup_hints: Vec::new(),
             ctes: Vec::new(),
             views: Rc::default(),
             depth: 0,
@@ -90,7 +92,6 @@ impl<'a> Binder<'a> {
         let context = self.context.within(&view.space);
         let mut binder = Binder {
             catalog: &catalog,
-            lookups: self.lookups.without_hints(),
             views: self.views.clone(),
             depth: self.depth,
             ..Binder::new(&context)
@@ -116,7 +117,6 @@ impl<'a> Binder<'a> {
     }
 
     fn with(&mut self, query: &Query) -> Result<RelRef> {
-        refuse_query_clauses(query)?;
         self.ctes.push(HashMap::new());
         let planned = self
             .define_ctes(query)
@@ -129,13 +129,9 @@ impl<'a> Binder<'a> {
         let Some(with) = &query.with else {
             return Ok(());
         };
-        if with.recursive {
-            return Err(SqlError::unsupported("WITH RECURSIVE").at(query));
-        }
         for cte in &with.cte_tables {
             let rel = self.query(&cte.query)?;
-            let names: Vec<_> = cte.alias.columns.iter().map(|c| c.name.clone()).collect();
-            let rel = rename(rel, &names)?;
+            let rel = rename(rel, &column_aliases(Some(&cte.alias)))?;
             if let Some(scope) = self.ctes.last_mut() {
                 scope.insert(cte.alias.name.value.clone(), rel);
             }
@@ -198,7 +194,6 @@ impl<'a> Binder<'a> {
 
     fn select(&mut self, select: &Select) -> Result<RelRef> {
         budget::spend(STEPS_PER_SELECT)?;
-        refuse_select_clauses(select)?;
         if let Some(rel) = self.subqueries_of_groups(select)? {
             return Ok(rel);
         }
@@ -209,113 +204,64 @@ impl<'a> Binder<'a> {
     }
 
     /// The SELECT over its FROM and WHERE, which are planned.
-    pub(super) fn select_from(
-        &mut self,
-        select: &Select,
-        (mut input, mut scope): (RelRef, Scope),
-    ) -> Result<RelRef> {
-        let group_by = match &select.group_by {
-            GroupByExpr::Expressions(exprs, modifiers) if modifiers.is_empty() => exprs,
-            GroupByExpr::Expressions(..) => {
-                return Err(SqlError::unsupported("GROUP BY ... WITH").at(select));
-            }
-            GroupByExpr::All(_) => return Err(SqlError::unsupported("GROUP BY ALL").at(select)),
-        };
-        let items = expand(&select.projection, &scope)?;
-        for item in &items {
-            if let SelectValue::Written(written) = &item.expr {
-                (input, scope) = self.join_subqueries((input, scope), written)?;
-            }
+    pub(super) fn select_from(&mut self, select: &Select, mut from: Named) -> Result<RelRef> {
+        let group_by = group_by(select)?.to_vec();
+        let items = expand(&select.projection, &from.1)?;
+        for written in items.iter().filter_map(SelectExpr::written) {
+            from = self.join_subqueries(from, written)?;
         }
-        let having = select.having.as_ref();
-        if let Some(window) =
-            group_window::rewrite(self.context, &input, &scope, &items, group_by, having)?
-        {
-            let rel = select_aggregate::plan(
-                self.context,
-                &window.input,
-                &window.scope,
-                &window.items,
-                &window.group_by,
-                window.having.as_ref(),
-                select,
-            )?;
-            let rel = rel.ok_or_else(|| {
-                SqlError::new("a group window requires an aggregation").at(select)
-            })?;
-            let rel = Firing::of(self.context.options)
-                .apply(&rel)
-                .map_err(|error| error.at(select))?;
-            return with_distinct(rel, select);
-        }
-        let rel = match select_aggregate::plan(
-            self.context,
-            &input,
-            &scope,
-            &items,
+        let mut parts = Parts {
+            input: from.0,
+            scope: from.1,
+            items,
             group_by,
-            having,
-            select,
-        )? {
-            Some(aggregated) => {
-                let checked = Firing::of(self.context.options).refuse_table_function(&aggregated);
-                checked.map_err(|error| error.at(select))?;
-                aggregated
+            having: select.having.clone(),
+        };
+        let has_window = group_window::rewrite(self.context, &mut parts)?;
+        let (firing, at_select) = (Firing::of(self.context.options), |error: SqlError| {
+            error.at(select)
+        });
+        let rel = match select_aggregate::plan(self.context, &parts, select)? {
+            Some(rel) if has_window => firing.apply(&rel).map_err(at_select)?,
+            Some(rel) => {
+                firing.refuse_table_function(&rel).map_err(at_select)?;
+                rel
             }
             None => {
-                if let Some(having) = &select.having {
-                    return Err(
-                        SqlError::new("HAVING requires GROUP BY or an aggregate function")
-                            .at(having),
-                    );
-                }
-                project(self.context, input, &scope, &items, Some(select))?
+                refuse_having(select)?;
+                project(
+                    self.context,
+                    parts.input,
+                    &parts.scope,
+                    &parts.items,
+                    Some(select),
+                )?
             }
         };
-        with_distinct(rel, select)
+        Ok(with_distinct(rel, select))
     }
 }
 
-pub(super) fn with_distinct(rel: RelRef, select: &Select) -> Result<RelRef> {
-    match &select.distinct {
-        None | Some(Distinct::All) => Ok(rel),
-        Some(Distinct::Distinct) => Ok(distinct(rel)),
-        Some(Distinct::On(_)) => Err(SqlError::unsupported("DISTINCT ON").at(select)),
+pub(super) fn with_distinct(rel: RelRef, select: &Select) -> RelRef {
+    match select.distinct {
+        Some(Distinct::Distinct) => distinct(rel),
+        _ => rel,
     }
 }
 
-pub(super) fn refuse_query_clauses(query: &Query) -> Result<()> {
-    let foreign = !query.locks.is_empty()
-        || query.for_clause.is_some()
-        || query.settings.is_some()
-        || query.format_clause.is_some()
-        || !query.pipe_operators.is_empty();
-    if foreign {
-        return Err(
-            SqlError::new("the query has a clause that is not part of Flink SQL").at(query),
-        );
+pub(super) fn group_by(select: &Select) -> Result<&[ast::Expr]> {
+    match &select.group_by {
+        GroupByExpr::Expressions(keys, modifiers) if modifiers.is_empty() => Ok(keys),
+        GroupByExpr::Expressions(..) => Err(SqlError::unsupported("GROUP BY ... WITH").at(select)),
+        GroupByExpr::All(_) => Err(SqlError::unsupported("GROUP BY ALL").at(select)),
     }
-    Ok(())
 }
 
-pub(super) fn refuse_select_clauses(select: &Select) -> Result<()> {
-    let foreign = select.top.is_some()
-        || select.into.is_some()
-        || select.exclude.is_some()
-        || select.prewhere.is_some()
-        || select.value_table_mode.is_some()
-        || select.select_modifiers.is_some()
-        || !select.lateral_views.is_empty()
-        || !select.connect_by.is_empty()
-        || !select.cluster_by.is_empty()
-        || !select.distribute_by.is_empty()
-        || !select.sort_by.is_empty();
-    if foreign {
-        return Err(
-            SqlError::new("the SELECT has a clause that is not part of Flink SQL").at(select),
-        );
-    }
-    Ok(())
+/// For a SELECT that does not aggregate.
+pub(super) fn refuse_having(select: &Select) -> Result<()> {
+    let error = || SqlError::new("HAVING requires GROUP BY or an aggregate function");
+    let having = select.having.as_ref();
+    having.map_or(Ok(()), |having| Err(error().at(having)))
 }
 
 /// A SELECT list over a relation, with the calls with OVER and the QUALIFY of its `select`.
@@ -327,7 +273,8 @@ pub(super) fn project(
     select: Option<&Select>,
 ) -> Result<RelRef> {
     let mut overs = Overs::new(select.map_or(&[], |select| &select.named_window));
-    let mut analyzer = Analyzer::new(context, scope, "SELECT")?.with_overs(&mut overs);
+    let mut analyzer = Analyzer::new(context, scope, "SELECT")?;
+    analyzer.overs = Some(&mut overs);
     let raws = analyzer.raw_items(items)?;
     let qualify = select.and_then(|select| qualify(select, items));
     analyzer.clause = "QUALIFY";
@@ -412,28 +359,14 @@ pub(super) fn rename(rel: RelRef, names: &[ast::Ident]) -> Result<RelRef> {
     let Some(last) = names.last() else {
         return Ok(rel);
     };
-    if names.len() != rel.columns.len() {
-        return Err(SqlError::new(format!(
-            "the column alias list has {} names, but the query has {} columns",
-            names.len(),
-            rel.columns.len()
-        ))
-        .at_location(last.span.start));
-    }
     let mut columns = rel.columns.clone();
-    for (column, name) in columns.iter_mut().zip(names) {
-        column.name = name.value.clone();
-    }
-    let projection = (0..columns.len()).map(input_ref).collect();
-    Ok(Rel::calc(rel, None, projection, columns))
+    name_columns(&mut columns, names, "the query has").map_err(|error| error.at_name(last))?;
+    Ok(Rel::leading(rel, None, columns))
 }
 
 /// One row of each kind: a GROUP BY over all columns.
 pub(super) fn distinct(rel: RelRef) -> RelRef {
-    let mut columns = rel.columns.clone();
-    for column in &mut columns {
-        column.time = None;
-    }
+    let columns = Vec::from_iter(rel.columns.iter().map(Column::without_time));
     // A row that is there stays there, unless rows are taken away.
     Rel::grouped(rel, (0..columns.len()).collect(), Vec::new(), columns)
 }
@@ -517,18 +450,14 @@ fn cast_to(context: &PlanContext<'_>, rel: RelRef, columns: &[Column]) -> Result
         return Ok(rel);
     }
     let schema = expr_schema(&rel.columns)?;
-    let mut projection = Vec::with_capacity(columns.len());
+    let mut projection = Projection::default();
     for (index, (ours, wanted)) in rel.columns.iter().zip(columns).enumerate() {
-        let expr = input_ref(index);
-        projection.push(if ours.field.logical_type == wanted.field.logical_type {
-            expr
-        } else {
-            call::implicit_cast(context, expr, &wanted.field, &schema)?
-        });
-    }
-    let mut out = columns.to_vec();
-    for (column, ours) in out.iter_mut().zip(&rel.columns) {
+        let (mut expr, mut column) = (input_ref(index), wanted.clone());
+        if ours.field.logical_type != wanted.field.logical_type {
+            expr = call::implicit_cast(context, expr, &wanted.field, &schema)?;
+        }
         column.field.nullable = ours.field.nullable;
+        projection.push(expr, column);
     }
-    Ok(Rel::calc(rel, None, projection, out))
+    Ok(projection.over(rel))
 }

@@ -47,11 +47,9 @@ impl Binder<'_> {
         } else {
             scan(context, &readable, None)
         };
-        let rel = rel.map_err(|mut error| {
-            // Positions in a table's expressions and in a view's query are of another statement.
-            error.position = None;
-            error.at(name)
-        })?;
+
+        // Positions in a table's expressions and in a view's query are of another statement.
+        let rel = rel.map_err(|error| error.unlocated().at(name))?;
         if is_batch && !is_bounded(&rel) {
             return Err(SqlError::new(format!(
                 "Querying an unbounded table '{}' in batch mode is not allowed. The table source is unbounded.",
@@ -95,7 +93,7 @@ pub(super) fn watermark_inputs(
     context: &PlanContext<'_>,
     table: &Table,
 ) -> Result<BTreeSet<String>> {
-    let (columns, projection, watermark) = resolve(context, table, &read_columns(table))?;
+    let (columns, projection, watermark) = resolve(context, table, &stored_columns(table, true))?;
     let mut names = BTreeSet::new();
     for place in watermark.iter().flat_map(inputs_of) {
         python::refuse(
@@ -110,7 +108,7 @@ pub(super) fn watermark_inputs(
 /// The relation that a table is when it is read.
 fn scan(context: &PlanContext<'_>, table: &Table, jar: Option<Jar>) -> Result<RelRef> {
     let table = &for_operator(context, table, jar.as_ref())?;
-    let read = read_columns(table);
+    let read = stored_columns(table, true);
     let schema = read_schema(&read);
     let key = key_places(table, &schema);
     let description = match &jar {
@@ -157,7 +155,10 @@ fn scan(context: &PlanContext<'_>, table: &Table, jar: Option<Jar>) -> Result<Re
 /// Whether a processing-time join asks the connector for rows. A keyed table that changes is read instead if its options allow no lookup,
 /// as with files in a CDC format.
 pub(super) fn is_looked_up(context: &PlanContext<'_>, table: &Table, connector: &str) -> bool {
-    let (connectors, schema) = (context.connectors(), read_schema(&read_columns(table)));
+    let (connectors, schema) = (
+        context.connectors(),
+        read_schema(&stored_columns(table, true)),
+    );
     let key = key_places(table, &schema);
     let places = Vec::from_iter(key.iter().map(|place| *place as usize));
     let must_be_read = || {
@@ -170,7 +171,7 @@ pub(super) fn is_looked_up(context: &PlanContext<'_>, table: &Table, connector: 
 
 /// The relation that a table is when its rows are looked up by key. Whether they can be is known when the keys are.
 pub(super) fn looked_up(context: &PlanContext<'_>, table: &Table) -> Result<RelRef> {
-    let mut read = read_columns(table);
+    let mut read = stored_columns(table, true);
     if !context
         .connectors()
         .keeps_partitions_apart(connector(table)?)
@@ -182,10 +183,8 @@ pub(super) fn looked_up(context: &PlanContext<'_>, table: &Table) -> Result<RelR
     }
     let (mut columns, projection, _) = resolve(context, table, &read)?;
     for expr in &projection {
-        python::refuse(expr, "a computed column of a lookup table").map_err(|mut error| {
-            error.position = None;
-            in_table(table, error).hint("call it after the join")
-        })?;
+        python::refuse(expr, "a computed column of a lookup table")
+            .map_err(|error| in_table(table, error.unlocated()).hint("call it after the join"))?;
     }
     columns.iter_mut().for_each(|column| column.time = None);
     let scan = Scan {
@@ -196,8 +195,8 @@ pub(super) fn looked_up(context: &PlanContext<'_>, table: &Table) -> Result<RelR
 }
 
 /// The columns of a table with the types of the computed ones.
-pub(crate) fn columns(context: &PlanContext<'_>, table: &Table) -> Result<Vec<Column>> {
-    Ok(resolve(context, table, &read_columns(table))?.0)
+pub(crate) fn table_schema(context: &PlanContext<'_>, table: &Table) -> Result<Vec<Column>> {
+    Ok(resolve(context, table, &stored_columns(table, true))?.0)
 }
 
 /// Refuses a table that could be neither read, written nor looked up. A jar's connector is not asked.
@@ -216,10 +215,6 @@ pub(crate) fn check_options(context: &PlanContext<'_>, table: &Table) -> Result<
     (connectors.check_any_use(name, &table.options, uses))
         .and_then(|()| connectors.check_spelling(name, &table.options))
         .map_err(|error| invalid_table(table, error))
-}
-
-fn read_columns(table: &Table) -> Vec<(Column, Option<String>)> {
-    stored_columns(table, true)
 }
 
 /// The physical and metadata columns, each with its metadata key.

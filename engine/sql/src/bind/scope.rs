@@ -9,7 +9,7 @@ use weir_dataflow::types::LogicalType;
 
 use crate::budget;
 use crate::error::{Result, SqlError};
-use crate::rel::Column;
+use crate::rel::{Column, Rel};
 
 /// Columns of a FROM clause, by position in the joined row.
 #[derive(Debug, Clone, Default)]
@@ -49,11 +49,12 @@ pub(super) enum Naming {
 
 impl ScopeColumn {
     /// One without a name.
-    pub fn hidden(column: Column) -> Self {
+    /// A column that belongs to no table.
+    pub fn new(column: Column, naming: Naming) -> Self {
         Self {
             qualifier: None,
             column,
-            naming: Naming::Hidden,
+            naming,
         }
     }
 }
@@ -88,6 +89,13 @@ impl Scope {
             .iter()
             .map(|entry| entry.column.clone())
             .collect()
+    }
+
+    /// Takes over the types and time attributes that the columns have in a relation.
+    pub fn describe(&mut self, rel: &Rel) {
+        for (entry, column) in self.columns.iter_mut().zip(&rel.columns) {
+            entry.column = column.clone();
+        }
     }
 
     /// The columns, then those of the query around.
@@ -130,7 +138,7 @@ impl Scope {
         }
         match self.find(None, first)? {
             Some(index) => Ok((index, rest)),
-            None if rest.is_empty() => Err(self.unknown_column(first)),
+            None if rest.is_empty() => Err(SqlError::unknown("column", first, self.names(None))),
             None => {
                 let tables: BTreeSet<&str> = self.qualifiers().collect();
                 let known = self.qualifiers().chain(self.names(None));
@@ -184,10 +192,6 @@ impl Scope {
             (false, true) => &names[2..],
             (false, false) => names,
         }
-    }
-
-    fn unknown_column(&self, name: &Ident) -> SqlError {
-        SqlError::unknown("column", name, self.names(None))
     }
 
     fn has_qualifier(&self, name: &str) -> bool {
@@ -245,4 +249,18 @@ impl Scope {
         }
         error.hint(format!("use {}", candidates.join(" or ")))
     }
+}
+
+/// Gives columns the names of a column alias list, if there is one. `owner` continues "the list has 2 names, but".
+pub(super) fn name_columns(columns: &mut [Column], names: &[Ident], owner: &str) -> Result<()> {
+    let (given, width) = (names.len(), columns.len());
+    if given != 0 && given != width {
+        let message =
+            format!("the column alias list has {given} names, but {owner} {width} columns");
+        return Err(SqlError::new(message));
+    }
+    for (column, name) in columns.iter_mut().zip(names) {
+        column.name.clone_from(&name.value);
+    }
+    Ok(())
 }

@@ -2,21 +2,20 @@
 
 use std::sync::Arc;
 
-use datafusion_common::ScalarValue;
-use datafusion_common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
 use datafusion_expr::Expr;
 use sqlparser::ast;
 use weir_dataflow::types::{LogicalField, LogicalType};
 use weir_expr::coerce::{KNOWN_AS, case};
+use weir_expr::tree;
 
 use super::call::gives_proctime;
-use super::expr::{AggregateCall, Analyzer, check_condition, coerce};
+use super::expr::{AggregateCall, Analyzer, check_condition, coerce, index_of};
 use super::grouping_sets::{self, Grouping};
 use super::over::Overs;
 use super::python::{self, aggregate};
 use super::query;
 use super::scope::Scope;
-use super::select_list::{SelectExpr, SelectValue};
+use super::select_list::SelectExpr;
 use crate::budget;
 use crate::context::PlanContext;
 use crate::error::{Result, SqlError};
@@ -24,45 +23,36 @@ use crate::rel::expr::{column, literal_expr, scalar, type_of};
 use crate::rel::inputs::{as_input_ref, input_ref};
 use crate::rel::python::aggregates_no_rows;
 use crate::rel::{
-    Aggregate, Column, Rel, RelOp, RelRef, TimeAttribute, WindowColumns, WindowProperty,
-    WindowSource, error, expr_schema, guard, text,
+    Aggregate, Column, GroupAggregate, Projection, Rel, RelOp, RelRef, TimeAttribute,
+    WindowAggregate, WindowColumns, WindowProperty, WindowSource, expr_schema, guard, text,
 };
 
 /// The SELECT as an aggregate; `None` if it is none.
 pub(super) fn plan(
     context: &PlanContext<'_>,
-    input: &RelRef,
-    scope: &Scope,
-    items: &[SelectExpr],
-    group_by: &[ast::Expr],
-    having: Option<&ast::Expr>,
+    parts: &Parts,
     select: &ast::Select,
 ) -> Result<Option<RelRef>> {
+    let (input, scope, items) = (&parts.input, &parts.scope, &parts.items);
+    let (group_by, having) = (&parts.group_by, parts.having.as_ref());
     let grouping = Grouping::of(group_by)?;
     let key = |expr| group_key(context, scope, expr);
     let keys = grouping.keys.iter().map(key).collect::<Result<_>>()?;
     let mut calls = Vec::new();
     let mut overs = Overs::new(&select.named_window);
-    let raw_items =
-        Analyzer::with_aggregates(context, scope, "SELECT", &mut calls, input.updating)?
-            .with_overs(&mut overs)
-            .raw_items(items)?;
-    let raw_having = match having {
-        Some(having) => Some(
-            Analyzer::with_aggregates(context, scope, "HAVING", &mut calls, input.updating)?
-                .raw(having)?,
-        ),
-        None => None,
-    };
+    let mut analyzer = Analyzer::new(context, scope, "SELECT")?;
+    (analyzer.aggregates, analyzer.has_updates) = (Some(&mut calls), input.updating);
+    analyzer.overs = Some(&mut overs);
+    let raw_items = analyzer.raw_items(items)?;
+    analyzer.clause = "HAVING";
+    let windows = analyzer.overs.take();
+    let raw_having = having.map(|having| analyzer.raw(having)).transpose()?;
+    (analyzer.clause, analyzer.overs) = ("QUALIFY", windows);
     let qualify = query::qualify(select, items);
-    let raw_qualify = match &qualify {
-        Some(qualify) => Some(
-            Analyzer::with_aggregates(context, scope, "QUALIFY", &mut calls, input.updating)?
-                .with_overs(&mut overs)
-                .raw(qualify)?,
-        ),
-        None => None,
-    };
+    let raw_qualify = qualify
+        .as_ref()
+        .map(|expr| analyzer.raw(expr))
+        .transpose()?;
     if group_by.is_empty() && calls.is_empty() {
         return Ok(None);
     }
@@ -101,22 +91,25 @@ pub(super) fn plan(
         }
         _ => having,
     };
-    let mut projection = Vec::with_capacity(items.len());
-    let mut columns = Vec::with_capacity(items.len());
+    let mut projection = Projection::default();
     for (item, raw) in items.iter().zip(raw_items) {
-        let (expr, field) = typed(raw).map_err(|error| match &item.expr {
-            SelectValue::Written(written) => error.at(written.as_ref()),
-            SelectValue::Column(_) => error,
+        let (expr, field) = typed(raw).map_err(|error| match item.written() {
+            Some(written) => error.at(written),
+            None => error,
         })?;
         let mut out = column(&item.name, field);
         out.time = match as_input_ref(&expr) {
             Some(index) => rel.columns[index].time,
             None => gives_proctime(&expr).then_some(TimeAttribute::Proctime),
         };
-        projection.push(expr);
-        columns.push(out);
+        projection.push(expr, out);
     }
-    Ok(Some(Rel::calc(rel, filter, projection, columns)))
+    Ok(Some(Rel::calc(
+        rel,
+        filter,
+        projection.exprs,
+        projection.columns,
+    )))
 }
 
 /// A GROUP BY expression.
@@ -124,6 +117,15 @@ struct Key {
     raw: Expr,
     typed: Expr,
     column: Column,
+}
+
+/// The clauses of a SELECT after FROM and WHERE are planned.
+pub(super) struct Parts {
+    pub input: RelRef,
+    pub scope: Scope,
+    pub items: Vec<SelectExpr>,
+    pub group_by: Vec<ast::Expr>,
+    pub having: Option<ast::Expr>,
 }
 
 fn group_key(context: &PlanContext<'_>, scope: &Scope, expr: &ast::Expr) -> Result<Key> {
@@ -143,10 +145,7 @@ fn group_key(context: &PlanContext<'_>, scope: &Scope, expr: &ast::Expr) -> Resu
         ))
         .at(expr));
     }
-    let column = match as_input_ref(&typed) {
-        Some(index) => scope.columns[index].column.clone(),
-        None => column(&text::expr(&typed, &scope.row()), field),
-    };
+    let column = named(&typed, scope, field);
     Ok(Key { raw, typed, column })
 }
 
@@ -198,8 +197,7 @@ fn group_sets(
         return Ok((grouped, keys));
     }
     let set = input_ref(grouped.key_positions.last().copied().unwrap_or_default());
-    let mut columns = grouped.rel.columns.clone();
-    let mut projection: Vec<Expr> = (0..columns.len()).map(input_ref).collect();
+    let mut projection = Projection::of(&grouped.rel);
     let mut counted = grouped.results.into_iter();
     let mut results = Vec::with_capacity(calls.len());
     for call in calls {
@@ -215,15 +213,14 @@ fn group_sets(
             })?);
         }
         let field = LogicalField::not_null(LogicalType::BigInt);
-        results.push(input_ref(columns.len()));
-        columns.push(column("GROUPING", field));
-        projection.push(match call.function {
+        let value = match call.function {
             "GROUP_ID" => grouping_sets::group_id(sets, &set),
             _ => grouping_sets::grouping(&arguments, sets, &set),
-        });
+        };
+        results.push(input_ref(projection.push(value, column("GROUPING", field))));
     }
     grouped.results = results;
-    grouped.rel = Rel::calc(grouped.rel, None, projection, columns);
+    grouped.rel = projection.over(grouped.rel);
     Ok((grouped, keys))
 }
 
@@ -236,8 +233,12 @@ fn group(
     mut empty_sets: Vec<i32>,
 ) -> Result<Grouped> {
     let properties = window_properties(input, keys);
-    let windowed = properties.contains(&Some(WindowProperty::Start))
-        && properties.contains(&Some(WindowProperty::End));
+    let key_of = |wanted| {
+        let place = properties.iter().position(|own| *own == Some(wanted));
+        place.map(|place| &keys[place])
+    };
+    let bounds = key_of(WindowProperty::Start).zip(key_of(WindowProperty::End));
+    let windowed = bounds.is_some();
     let mut before = Projection::default();
     let mut key_columns = Vec::new();
     let mut key_positions = Vec::with_capacity(keys.len());
@@ -247,23 +248,11 @@ fn group(
             key_positions.push(usize::MAX);
             continue;
         }
-        let at = before.add(&key.typed, key.column.clone());
-        let known = key_columns.iter().position(|known| *known == at);
-        key_positions.push(known.unwrap_or_else(|| {
-            key_columns.push(at);
-            key_columns.len() - 1
-        }));
+        let at = before.add(key.typed.clone(), key.column.clone());
+        key_positions.push(index_of(&mut key_columns, at));
     }
     // A relation needs a column, even for GROUP BY () without an aggregate.
-    let count = [AggregateCall {
-        digest: 0,
-        function: "COUNT",
-        arguments: Vec::new(),
-        distinct: false,
-        filter: None,
-        argument_types: Vec::new(),
-        python: None,
-    }];
+    let count = [AggregateCall::new("COUNT", Vec::new(), false, None)];
     let calls = if keys.is_empty() && calls.is_empty() {
         &count
     } else {
@@ -275,31 +264,47 @@ fn group(
         empty_sets.clear();
     }
     let has_total = key_columns.is_empty() || !empty_sets.is_empty();
-    let out = grouped_columns(&before, &key_columns, &aggregates, calls, has_total)?;
+    let mut out = Vec::from_iter(
+        key_columns
+            .iter()
+            .map(|at| before.columns[*at].without_time()),
+    );
+    for (call, aggregate) in calls.iter().zip(&aggregates) {
+        let may_be_empty = call.filter.is_some() || (has_total && call.function != "COUNT");
+        let field = call.result_type(may_be_empty)?;
+        out.push(column(&text::aggregate(aggregate, &before.columns), field));
+    }
     let results = calls
         .iter()
         .zip(key_columns.len()..)
         .map(|(call, place)| aggregate::result(call, input_ref(place)))
         .collect();
-    let rel = if windowed {
-        window_aggregate(
-            input,
-            before,
-            key_columns,
+    let rel = if let Some((start, end)) = bounds {
+        let [start, end] =
+            [start, end].map(|key| before.add(key.typed.clone(), key.column.clone()));
+        let (properties, columns) = property_columns(input, &key_of, &mut out);
+        let aggregate = WindowAggregate {
+            input: before.over(input.clone()),
+            window: WindowSource::Attached { start, end },
+            keys: key_columns,
             aggregates,
-            &properties,
-            keys,
-            out,
-        )?
+            properties,
+        };
+        Rel::new(RelOp::WindowAggregate(aggregate), out, Some(columns))
     } else {
-        let op = RelOp::GroupAggregate {
-            input: before.over(input),
+        // Rows without columns cannot be counted.
+        if before.exprs.is_empty() {
+            let field = LogicalField::not_null(LogicalType::Boolean);
+            before.push(literal_expr(true.into()), column("$row", field));
+        }
+        let group = GroupAggregate {
+            input: before.over(input.clone()),
             keys: key_columns,
             aggregates,
             state_ttl_ms: scope.state_ttl_ms,
             empty_sets,
         };
-        Rel::new(op, out, None)
+        Rel::new(RelOp::GroupAggregate(group), out, None)
     };
     for (position, property) in key_positions.iter_mut().zip(&properties) {
         if let (true, Some(property)) = (*position == usize::MAX, property) {
@@ -352,13 +357,13 @@ fn aggregates(
                     }
                     None => (expr, field),
                 };
-                Ok(before.add(&expr, named(&expr, scope, field)))
+                Ok(before.add(expr.clone(), named(&expr, scope, field)))
             })
             .collect::<Result<_>>()?;
         let filter = match &call.filter {
             Some(filter) => {
                 let field = type_of(filter, &schema)?;
-                Some(before.add(filter, column(&text::expr(filter, &row), field)))
+                Some(before.add(filter.clone(), column(&text::expr(filter, &row), field)))
             }
             None => None,
         };
@@ -374,28 +379,6 @@ fn aggregates(
         });
     }
     Ok(aggregates)
-}
-
-/// Keys, then the results of the calls.
-fn grouped_columns(
-    before: &Projection,
-    keys: &[usize],
-    aggregates: &[Aggregate],
-    calls: &[AggregateCall],
-    has_total: bool,
-) -> Result<Vec<Column>> {
-    let mut out = Vec::with_capacity(keys.len() + calls.len());
-    for at in keys {
-        let mut key = before.columns[*at].clone();
-        key.time = None;
-        out.push(key);
-    }
-    for (call, aggregate) in calls.iter().zip(aggregates) {
-        let may_be_empty = call.filter.is_some() || (has_total && call.function != "COUNT");
-        let field = call.result_type(may_be_empty)?;
-        out.push(column(&text::aggregate(aggregate, &before.columns), field));
-    }
-    Ok(out)
 }
 
 /// Which of the keys are columns of the input's window.
@@ -426,28 +409,12 @@ fn assigns_windows(rel: &Rel) -> bool {
     }
 }
 
-fn window_aggregate(
-    input: &RelRef,
-    mut before: Projection,
-    keys: Vec<usize>,
-    aggregates: Vec<Aggregate>,
-    properties: &[Option<WindowProperty>],
-    written: &[Key],
-    mut out: Vec<Column>,
-) -> Result<RelRef> {
-    let key_of = |wanted: WindowProperty| {
-        let mut known = written.iter().zip(properties);
-        let found = known.find(|(_, property)| **property == Some(wanted));
-        found.map(|(key, _)| key)
-    };
-    let bounds = key_of(WindowProperty::Start).zip(key_of(WindowProperty::End));
-    let (start, end) = bounds.ok_or_else(|| {
-        SqlError::new("a window aggregation requires window_start and window_end in GROUP BY")
-    })?;
-    let window = WindowSource::Attached {
-        start: before.add(&start.typed, start.column.clone()),
-        end: before.add(&end.typed, end.column.clone()),
-    };
+/// Appends the window's properties that are keys to the columns of a window aggregation.
+fn property_columns<'k>(
+    input: &Rel,
+    key_of: &dyn Fn(WindowProperty) -> Option<&'k Key>,
+    out: &mut Vec<Column>,
+) -> (Vec<WindowProperty>, WindowColumns) {
     let by_clock = input.window.is_some_and(|window| window.by_clock);
     let time = match by_clock {
         true => TimeAttribute::Proctime,
@@ -463,51 +430,15 @@ fn window_aggregate(
         out.push(column);
         Some(out.len() - 1)
     };
-    let local = input.window.is_some_and(|window| window.local);
     let columns = WindowColumns {
-        local,
+        local: input.window.is_some_and(|window| window.local),
         by_clock,
         row_time: None,
         start: place(WindowProperty::Start),
         end: place(WindowProperty::End),
         time: place(WindowProperty::Time),
     };
-    let op = RelOp::WindowAggregate {
-        input: before.over(input),
-        window,
-        keys,
-        aggregates,
-        properties: asked,
-    };
-    Ok(Rel::new(op, out, Some(columns)))
-}
-
-/// A projection that grows; equal expressions are one column.
-#[derive(Default)]
-struct Projection {
-    exprs: Vec<Expr>,
-    columns: Vec<Column>,
-}
-
-impl Projection {
-    fn add(&mut self, expr: &Expr, column: Column) -> usize {
-        if let Some(known) = self.exprs.iter().position(|known| known == expr) {
-            return known;
-        }
-        self.exprs.push(expr.clone());
-        self.columns.push(column);
-        self.exprs.len() - 1
-    }
-
-    /// At least one column, since rows without any have no number.
-    fn over(mut self, input: &RelRef) -> RelRef {
-        if self.exprs.is_empty() {
-            let field = LogicalField::not_null(LogicalType::Boolean);
-            let row = literal_expr(ScalarValue::Boolean(Some(true)));
-            self.add(&row, column("$row", field));
-        }
-        Rel::calc(input.clone(), None, self.exprs, self.columns)
-    }
+    (asked, columns)
 }
 
 fn named(expr: &Expr, scope: &Scope, field: LogicalField) -> Column {
@@ -538,23 +469,16 @@ impl Finish<'_> {
     fn move_behind(&self, raw: Expr) -> Result<Expr> {
         let width = self.scope.columns.len();
         let mut stray = None;
-        let moved = raw.transform_down(|node| {
+        let moved = tree::replace(raw, |node| {
             budget::charge_search(self.keys.len());
-            if let Some(key) = self.keys.iter().position(|key| key.raw == node) {
-                let expr = input_ref(self.grouped.key_positions[key]);
-                return Ok(Transformed::new(expr, true, TreeNodeRecursion::Jump));
+            if let Some(key) = self.keys.iter().position(|key| key.raw == *node) {
+                return Some(input_ref(self.grouped.key_positions[key]));
             }
-            Ok(match as_input_ref(&node) {
-                Some(index) if index >= width => {
-                    let expr = self.grouped.results[index - width].clone();
-                    Transformed::new(expr, true, TreeNodeRecursion::Jump)
-                }
-                Some(index) => {
-                    stray.get_or_insert(index);
-                    Transformed::no(node)
-                }
-                None => Transformed::no(node),
-            })
+            let index = as_input_ref(node)?;
+            if index < width {
+                stray.get_or_insert(index);
+            }
+            Some(self.grouped.results[index.checked_sub(width)?].clone())
         });
         if let Some(index) = stray {
             let name = &self.scope.columns[index].column.name;
@@ -562,8 +486,6 @@ impl Finish<'_> {
                 "column '{name}' must appear in GROUP BY or be used in an aggregate function"
             )));
         }
-        moved
-            .map(|moved| moved.data)
-            .map_err(|error| error::translate(&error))
+        Ok(moved)
     }
 }

@@ -14,15 +14,38 @@ use crate::error::{Result, SqlError};
 const STEPS_PER_ITEM: usize = 4;
 
 /// An expression of a SELECT list with the name of its column.
+#[derive(Clone)]
 pub(super) struct SelectExpr {
     pub name: String,
     pub expr: SelectValue,
 }
 
 /// From a wildcard, or written.
+#[derive(Clone)]
 pub(super) enum SelectValue {
     Column(usize),
     Written(Box<ast::Expr>),
+}
+
+impl SelectExpr {
+    pub fn of(name: String, expr: ast::Expr) -> Self {
+        let expr = SelectValue::Written(Box::new(expr));
+        Self { name, expr }
+    }
+
+    pub fn written(&self) -> Option<&ast::Expr> {
+        match &self.expr {
+            SelectValue::Written(written) => Some(written),
+            SelectValue::Column(_) => None,
+        }
+    }
+
+    pub fn written_mut(&mut self) -> Option<&mut ast::Expr> {
+        match &mut self.expr {
+            SelectValue::Written(written) => Some(written),
+            SelectValue::Column(_) => None,
+        }
+    }
 }
 
 /// The SELECT list with its wildcards written out.
@@ -31,14 +54,13 @@ pub(super) fn expand(items: &[SelectItem], scope: &Scope) -> Result<Vec<SelectEx
     for item in items {
         let before = expanded.len();
         match item {
-            SelectItem::UnnamedExpr(expr) => expanded.push(SelectExpr {
-                name: own_name(expr).unwrap_or_else(|| format!("EXPR${}", expanded.len())),
-                expr: SelectValue::Written(Box::new(expr.clone())),
-            }),
-            SelectItem::ExprWithAlias { expr, alias } => expanded.push(SelectExpr {
-                name: alias.value.clone(),
-                expr: SelectValue::Written(Box::new(expr.clone())),
-            }),
+            SelectItem::UnnamedExpr(expr) => {
+                let name = own_name(expr).unwrap_or_else(|| format!("EXPR${before}"));
+                expanded.push(SelectExpr::of(name, expr.clone()));
+            }
+            SelectItem::ExprWithAlias { expr, alias } => {
+                expanded.push(SelectExpr::of(alias.value.clone(), expr.clone()));
+            }
             SelectItem::Wildcard(options) => {
                 refuse_wildcard_options(options, item)?;
                 if scope.columns.is_empty() {
@@ -103,10 +125,7 @@ fn fields_of_row(scope: &Scope, name: &ast::ObjectName) -> Option<Vec<SelectExpr
     let fields = scope.fields(&path)?.into_iter().map(|field| {
         let mut names = path.clone();
         names.push(ast::Ident::with_quote('`', field.as_str()));
-        SelectExpr {
-            name: field,
-            expr: SelectValue::Written(Box::new(ast::Expr::CompoundIdentifier(names))),
-        }
+        SelectExpr::of(field, ast::Expr::CompoundIdentifier(names))
     });
     Some(fields.collect())
 }

@@ -7,7 +7,7 @@ use weir_expr::coerce::case;
 
 use crate::rel::expr::{column, literal_expr};
 use crate::rel::inputs::input_ref;
-use crate::rel::{Aggregate, Column, Rel, RelOp, RelRef, Unnest};
+use crate::rel::{Aggregate, Column, Rel, RelOp, RelRef, Unnest, extended};
 
 /// Which rows are left.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -30,9 +30,7 @@ pub(super) fn plan(
 ) -> RelRef {
     let width = columns.len();
     let sides = [marked(left, 1, 0), marked(right, 0, 1)];
-    for column in &mut columns {
-        column.time = None;
-    }
+    columns.iter_mut().for_each(|column| column.time = None);
     columns.extend_from_slice(&sides[0].columns[width..]);
     let inputs = sides.to_vec();
     let union = Rel::new(RelOp::Union { inputs }, columns.clone(), None);
@@ -53,9 +51,7 @@ fn once(operation: SetOperation, counted: RelRef, columns: Vec<Column>) -> RelRe
         SetOperation::Intersect => right.gt(number(0)),
         SetOperation::Except => right.eq(number(0)),
     };
-    let projection = (0..width).map(input_ref).collect();
-    let filter = left.gt(number(0)).and(kept);
-    Rel::calc(counted, Some(filter), projection, columns)
+    Rel::leading(counted, Some(left.gt(number(0)).and(kept)), columns)
 }
 
 fn repeated(operation: SetOperation, counted: RelRef, columns: Vec<Column>) -> RelRef {
@@ -78,18 +74,12 @@ fn repeated(operation: SetOperation, counted: RelRef, columns: Vec<Column>) -> R
     projection.push(times);
     let input = Rel::calc(counted, Some(kept), projection, with_times.clone());
     let repeated = Rel::new(RelOp::Unnest(Unnest::plain(input, width)), with_times, None);
-    let projection = (0..width).map(input_ref).collect();
-    Rel::calc(repeated, None, projection, columns)
+    Rel::leading(repeated, None, columns)
 }
 
 /// With two columns that say on which side a row is.
 fn marked(rel: RelRef, left: i64, right: i64) -> RelRef {
-    let mut columns = rel.columns.clone();
-    let mut projection: Vec<Expr> = (0..columns.len()).map(input_ref).collect();
-    for (name, mark) in [("$left", left), ("$right", right)] {
-        let field = LogicalField::not_null(LogicalType::BigInt);
-        columns.push(column(name, field));
-        projection.push(number(mark));
-    }
-    Rel::calc(rel, None, projection, columns)
+    let field = LogicalField::not_null(LogicalType::BigInt);
+    let mark = |name, value| (number(value), column(name, field.clone()));
+    extended(rel, vec![mark("$left", left), mark("$right", right)])
 }

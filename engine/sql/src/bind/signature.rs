@@ -9,6 +9,7 @@ use sqlparser::ast::{
 };
 
 use crate::error::{Result, SqlError};
+use crate::parse::syntax::{call_of, positional};
 use crate::suggest::nearest;
 
 /// What a table function is applied to.
@@ -118,22 +119,12 @@ impl Signature {
                     Some(WindowType::WindowSpec(spec)) => spec.partition_by.clone(),
                     _ => Vec::new(),
                 };
-                match plain_arguments(function) {
-                    Some(
-                        [
-                            FunctionArg::Unnamed(FunctionArgExpr::Expr(Expr::CompoundIdentifier(
-                                parts,
-                            ))),
-                        ],
-                    ) => Ok((
-                        TvfInput::Table(ObjectName::from(parts.clone())),
-                        partition_by,
-                    )),
-                    Some([FunctionArg::Unnamed(FunctionArgExpr::Expr(query))]) => {
-                        Ok((self.input(parameter, query)?.0, partition_by))
-                    }
-                    _ => Err(wrong()),
-                }
+                let only = plain_arguments(function).and_then(|args| args.as_array());
+                let input = match only.and_then(|[only]| positional(only)).ok_or_else(wrong)? {
+                    Expr::CompoundIdentifier(parts) => TvfInput::Table(parts.clone().into()),
+                    query => self.input(parameter, query)?.0,
+                };
+                Ok((input, partition_by))
             }
             _ => Err(wrong()),
         }
@@ -141,23 +132,16 @@ impl Signature {
 
     /// The column of DESCRIPTOR(column).
     pub fn descriptor(&self, parameter: &str, descriptor: &Expr) -> Result<Ident> {
-        if let Expr::Function(function) = descriptor
-            && function.name.to_string().eq_ignore_ascii_case("DESCRIPTOR")
-        {
-            match plain_arguments(function) {
-                Some([FunctionArg::Unnamed(FunctionArgExpr::Expr(Expr::Identifier(column)))]) => {
-                    return Ok(column.clone());
-                }
-                Some([_, _, ..]) => {
-                    return Err(SqlError::new(format!(
-                        "The descriptor for argument '{parameter}' must contain exactly one column name."
-                    ))
-                    .at(descriptor));
-                }
-                _ => {}
+        match call_of(descriptor, "DESCRIPTOR").and_then(plain_arguments) {
+            Some([only]) if let Some(Expr::Identifier(column)) = positional(only) => {
+                Ok(column.clone())
             }
+            Some([_, _, ..]) => Err(SqlError::new(format!(
+                "The descriptor for argument '{parameter}' must contain exactly one column name."
+            ))
+            .at(descriptor)),
+            _ => Err(self.wrong(parameter, "DESCRIPTOR(column)", descriptor)),
         }
-        Err(self.wrong(parameter, "DESCRIPTOR(column)", descriptor))
     }
 
     /// An argument that is something else than wanted.

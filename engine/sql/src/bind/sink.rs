@@ -6,9 +6,11 @@ use std::sync::Arc;
 use datafusion_common::ScalarValue;
 use datafusion_expr::{Cast, Expr};
 use itertools::Itertools;
+use sqlparser::ast::Ident;
 use weir_common::settings::{TYPE_LENGTH_ENFORCER, UPSERT_MATERIALIZE};
 use weir_connectors_api::Accepts;
 use weir_dataflow::types::{LogicalField, LogicalType};
+use weir_expr::coerce::types::{as_decimal, is_exact, is_integer, is_numeric, is_text};
 use weir_proto::v1::{Jar, JoinKind};
 
 use super::call::implicit_cast;
@@ -24,7 +26,7 @@ use crate::rel::expr::literal_expr;
 use crate::rel::inputs::input_ref;
 use crate::rel::sink::{SinkPlan, updating_node};
 use crate::rel::table::{connector, in_table, invalid_table, read_schema};
-use crate::rel::{Column, Rel, RelOp, RelRef, error, expr_schema};
+use crate::rel::{Column, Projection, Rel, RelOp, RelRef, error, expr_schema};
 use crate::statement::{CATALOG, DATABASE, Insert, OnConflict};
 
 /// An INSERT whose query has the columns of its table.
@@ -63,8 +65,15 @@ pub(crate) fn bind(
         return Err(at_target(in_table(&table, error)));
     }
     let columns = written_columns(&table);
-    let warning = crossed_columns(context, &table, insert, &query, &columns);
-    let rel = align(context, &table, insert, query, &columns).map_err(at_target)?;
+    let fixed = fixed_partition(context, &table, insert, &columns).map_err(at_target)?;
+    let mapping = Mapping {
+        table: &table,
+        columns: &columns,
+        targets: target_positions(&table, insert, &columns, &fixed).map_err(at_target)?,
+        fixed,
+    };
+    let warning = mapping.crossed_columns(&query);
+    let rel = mapping.align(context, query).map_err(at_target)?;
     let primary_key = primary_key(&table, &columns, rel.updating).map_err(at_target)?;
     Ok(BoundInsert {
         rel,
@@ -144,36 +153,6 @@ fn check_partitioned_key(table: &Table, has_updates: bool) -> Result<()> {
         .hint("add the partition columns to the key")),
         _ => Ok(()),
     }
-}
-
-/// A warning if a selected column has the name of another column of the sink than the one that it fills.
-fn crossed_columns(
-    context: &PlanContext<'_>,
-    table: &Table,
-    insert: &Insert,
-    query: &Rel,
-    columns: &[(Column, Option<String>)],
-) -> Option<String> {
-    let fixed = fixed_partition(context, table, insert, columns).ok()?;
-    let targets = target_positions(table, insert, columns, &fixed).ok()?;
-    let crossed = query
-        .columns
-        .iter()
-        .zip(targets)
-        .filter_map(|(selected, target)| {
-            let (given, filled) = (&selected.name, &columns.get(target)?.0.name);
-            let is_crossed =
-                given != filled && columns.iter().any(|(column, _)| column.name == *given);
-            is_crossed.then(|| format!("`{given}` is written to column `{filled}`"))
-        });
-    let crossed = Vec::from_iter(crossed);
-    (!crossed.is_empty()).then(|| {
-        format!(
-            "table '{}': {}, because an INSERT matches columns by position; reorder the SELECT, or rename the column with AS",
-            table.name,
-            crossed.join(" and ")
-        )
-    })
 }
 
 fn target(
@@ -275,10 +254,10 @@ fn origin_of_updates(rel: &Rel) -> &Rel {
 
 /// For updates that come from an aggregation by only one bound of a window.
 fn missing_window_bound(rel: &Rel) -> Option<&'static str> {
-    let RelOp::GroupAggregate { input, keys, .. } = &rel.op else {
+    let RelOp::GroupAggregate(group) = &rel.op else {
         return None;
     };
-    let window = input.window?;
+    let (window, keys) = (group.input.window?, &group.keys);
     let is_key = |column: Option<usize>| column.is_some_and(|column| keys.contains(&column));
     match (is_key(window.start), is_key(window.end)) {
         (true, false) => Some("window_end"),
@@ -315,65 +294,100 @@ fn primary_key(
     names.iter().map(place).collect()
 }
 
-/// The query with the sink's columns: in the order of the column list, cast, NULL where the list leaves one out.
-fn align(
-    context: &PlanContext<'_>,
-    table: &Table,
-    insert: &Insert,
-    query: RelRef,
-    columns: &[(Column, Option<String>)],
-) -> Result<RelRef> {
-    let nested = context.nested_enforcer();
-    let fixed = fixed_partition(context, table, insert, columns)?;
-    let targets = target_positions(table, insert, columns, &fixed)?;
-    if targets.len() != query.columns.len() {
-        let cause = "Different number of columns.";
-        return Err(mismatch(table, &query, columns, &targets, cause));
+/// Where each column of a sink gets its value from.
+struct Mapping<'a> {
+    table: &'a Table,
+    columns: &'a [(Column, Option<String>)],
+    /// See [`fixed_partition`].
+    fixed: BTreeMap<usize, Expr>,
+    /// See [`target_positions`].
+    targets: Vec<usize>,
+}
+
+impl Mapping<'_> {
+    /// A warning if a selected column has the name of another column of the sink than the one that it fills.
+    fn crossed_columns(&self, query: &Rel) -> Option<String> {
+        let (table, columns) = (self.table, self.columns);
+        let crossed = query
+            .columns
+            .iter()
+            .zip(&self.targets)
+            .filter_map(|(selected, target)| {
+                let (given, filled) = (&selected.name, &columns.get(*target)?.0.name);
+                let is_crossed =
+                    given != filled && columns.iter().any(|(column, _)| column.name == *given);
+                is_crossed.then(|| format!("`{given}` is written to column `{filled}`"))
+            });
+        let crossed = Vec::from_iter(crossed);
+        (!crossed.is_empty()).then(|| {
+            format!(
+                "table '{}': {}, because an INSERT matches columns by position; reorder the SELECT, or rename the column with AS",
+                table.name,
+                crossed.join(" and ")
+            )
+        })
     }
-    let schema = expr_schema(&query.columns)?;
-    let mut projection = Vec::with_capacity(columns.len());
-    let mut out = Vec::with_capacity(columns.len());
-    for (position, (wanted, _)) in columns.iter().enumerate() {
-        let source = targets.iter().position(|target| *target == position);
-        let (expr, field) = match source {
-            Some(source) => {
-                let given = &query.columns[source].field;
-                if !fits(&given.logical_type, &wanted.field.logical_type) {
-                    let target = &wanted.field.logical_type;
-                    let remedy = if weir_expr::cast::is_castable(&given.logical_type, target) {
-                        format!(
-                            " Convert the value with CAST(... AS {target}), or change the column's type."
-                        )
-                    } else {
-                        String::new()
-                    };
-                    let cause = format!(
-                        "Incompatible types for sink column '{}' at position {position}.{remedy}",
-                        wanted.name
-                    );
-                    return Err(mismatch(table, &query, columns, &targets, &cause));
+
+    /// The query with the sink's columns: in the order of the column list, cast, NULL where the list leaves one out.
+    fn align(&self, context: &PlanContext<'_>, query: RelRef) -> Result<RelRef> {
+        let (nested, targets) = (context.nested_enforcer(), &self.targets);
+        if targets.len() != query.columns.len() {
+            return Err(self.mismatch(&query, "Different number of columns."));
+        }
+        let schema = expr_schema(&query.columns)?;
+        let mut projection = Projection::default();
+        for (position, (wanted, _)) in self.columns.iter().enumerate() {
+            let source = targets.iter().position(|target| *target == position);
+            let (expr, field) = match source {
+                Some(source) => {
+                    let given = &query.columns[source].field;
+                    if !fits(&given.logical_type, &wanted.field.logical_type) {
+                        let target = &wanted.field.logical_type;
+                        let remedy = if weir_expr::cast::is_castable(&given.logical_type, target) {
+                            format!(
+                                " Convert the value with CAST(... AS {target}), or change the column's type."
+                            )
+                        } else {
+                            String::new()
+                        };
+                        let cause = format!(
+                            "Incompatible types for sink column '{}' at position {position}.{remedy}",
+                            wanted.name
+                        );
+                        return Err(self.mismatch(&query, &cause));
+                    }
+                    let mut field = given.clone();
+                    if given.logical_type != wanted.field.logical_type {
+                        field.logical_type = with_nulls(&wanted.field.logical_type, nested);
+                    }
+                    (cast(context, source, given, &field, &schema)?, field)
                 }
-                let mut field = given.clone();
-                if given.logical_type != wanted.field.logical_type {
-                    field.logical_type = with_nulls(&wanted.field.logical_type, nested);
+                None => {
+                    let fixed = self.fixed.get(&position).cloned();
+                    let value = fixed.map_or_else(|| null(self.table, wanted), Ok)?;
+                    (
+                        value,
+                        LogicalField::nullable(wanted.field.logical_type.clone()),
+                    )
                 }
-                (cast(context, source, given, &field, &schema)?, field)
-            }
-            None if fixed.contains_key(&position) => (
-                fixed[&position].clone(),
-                LogicalField::nullable(wanted.field.logical_type.clone()),
-            ),
-            None => (
-                null(table, wanted)?,
-                LogicalField::nullable(wanted.field.logical_type.clone()),
-            ),
-        };
-        projection.push(expr);
-        let mut to = wanted.clone();
-        to.field = field;
-        out.push(to);
+            };
+            let mut to = wanted.clone();
+            to.field = field;
+            projection.push(expr, to);
+        }
+        Ok(projection.over(query))
     }
-    Ok(Rel::calc(query, None, projection, out))
+
+    fn mismatch(&self, query: &Rel, cause: &str) -> SqlError {
+        let (table, columns, targets) = (self.table, self.columns, &self.targets);
+        let typed = |column: &Column| format!("{}: {}", column.name, column.field);
+        SqlError::new(format!(
+            "Column types of query result and sink for '{CATALOG}.{DATABASE}.{}' do not match.\nCause: {cause}\n\nQuery schema: [{}]\nSink schema:  [{}]",
+            table.name,
+            query.columns.iter().map(typed).join(", "),
+            targets.iter().map(|at| typed(&columns[*at].0)).join(", ")
+        ))
+    }
 }
 
 fn cast(
@@ -430,18 +444,10 @@ fn fixed_partition(
             return Err(SqlError::unknown("partition column", name, known));
         }
         let position = columns.iter().position(|(c, _)| c.name == name.value);
-        let position = position.ok_or_else(|| {
-            SqlError::new(format!(
-                "column '{}' is not writable: it is a computed or virtual metadata column",
-                name.value
-            ))
-            .at_name(name)
-        })?;
+        let position = position.ok_or_else(|| not_writable(name))?;
         let wanted = &columns[position].0.field.logical_type;
         let (expr, given) =
             Analyzer::new(&context.without_user_functions(), &scope, "PARTITION")?.typed(value)?;
-        let is_text =
-            |of: &LogicalType| matches!(of, LogicalType::Char(_) | LogicalType::VarChar(_));
         let is_converted =
             matches!(expr, Expr::Literal(..)) && is_text(&given.logical_type) != is_text(wanted);
         let mismatch = || {
@@ -488,11 +494,7 @@ fn target_positions(
             .position(|(column, _)| column.name == name.value);
         let Some(at) = at else {
             if table.columns.iter().any(|column| column.name == name.value) {
-                return Err(SqlError::new(format!(
-                    "column '{}' is not writable: it is a computed or virtual metadata column",
-                    name.value
-                ))
-                .at_name(name));
+                return Err(not_writable(name));
             }
             let known = columns.iter().map(|(column, _)| column.name.as_str());
             return Err(SqlError::unknown("column", name, known));
@@ -507,22 +509,6 @@ fn target_positions(
         targets.push(at);
     }
     Ok(targets)
-}
-
-fn mismatch(
-    table: &Table,
-    query: &Rel,
-    columns: &[(Column, Option<String>)],
-    targets: &[usize],
-    cause: &str,
-) -> SqlError {
-    let typed = |column: &Column| format!("{}: {}", column.name, column.field);
-    SqlError::new(format!(
-        "Column types of query result and sink for '{CATALOG}.{DATABASE}.{}' do not match.\nCause: {cause}\n\nQuery schema: [{}]\nSink schema:  [{}]",
-        table.name,
-        query.columns.iter().map(typed).join(", "),
-        targets.iter().map(|at| typed(&columns[*at].0)).join(", ")
-    ))
 }
 
 /// Whether Flink casts a value by itself when it is written into a column of another type.
@@ -558,18 +544,14 @@ pub(super) fn fits(from: &LogicalType, to: &LogicalType) -> bool {
 /// Integers widen; every number becomes a DECIMAL or DOUBLE.
 fn numeric_fits(from: &LogicalType, to: &LogicalType) -> bool {
     use LogicalType as T;
-    let rank = |logical_type: &T| match logical_type {
-        T::TinyInt => Some(0),
-        T::SmallInt => Some(1),
-        T::Int => Some(2),
-        T::BigInt => Some(3),
-        _ => None,
-    };
-    let integer = rank(from);
-    let number = integer.is_some() || matches!(from, T::Decimal(..) | T::Float | T::Double);
     match to {
-        T::Decimal(..) | T::Double => number,
-        T::Float => integer.is_some() || matches!(from, T::Decimal(..)),
-        _ => integer.zip(rank(to)).is_some_and(|(from, to)| from <= to),
+        T::Decimal(..) | T::Double => is_numeric(from),
+        T::Float => is_exact(from),
+        _ => is_integer(from) && is_integer(to) && as_decimal(from) <= as_decimal(to),
     }
+}
+
+fn not_writable(name: &Ident) -> SqlError {
+    let reason = "it is a computed or virtual metadata column";
+    SqlError::new(format!("column '{}' is not writable: {reason}", name.value)).at_name(name)
 }

@@ -7,6 +7,7 @@ use sqlparser::ast::{Expr, Ident};
 
 use crate::catalog::{Table, Watermark};
 use crate::error::{Result, SqlError};
+use crate::parse::syntax::call_of;
 use crate::rel::table::{connector, in_table};
 
 /// The expression by which a watermark is type-checked.
@@ -32,6 +33,5 @@ pub(super) fn refuse(table: &Table) -> Result<()> {
 }
 
 fn is_of_source(watermark: &Watermark) -> bool {
-    matches!(&watermark.expr.tree, Expr::Function(call)
-        if call.name.to_string().eq_ignore_ascii_case("SOURCE_WATERMARK"))
+    call_of(&watermark.expr.tree, "SOURCE_WATERMARK").is_some()
 }

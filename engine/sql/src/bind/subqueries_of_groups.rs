@@ -7,10 +7,11 @@ use sqlparser::ast::{self, GroupByExpr, Ident, Query, Select, SelectItem, Visito
 use super::aggregate;
 use super::query::{Binder, project, qualify, rename, with_distinct};
 use super::scope::{Scope, ScopeColumn};
-use super::select_list::{SelectValue, expand};
+use super::select_list::{SelectExpr, expand};
 use super::subquery::{conjunction, conjuncts, has_subquery};
 use crate::context::PlanContext;
 use crate::error::Result;
+use crate::parse::syntax::is_over;
 use crate::rel::RelRef;
 use crate::visit;
 
@@ -39,10 +40,8 @@ impl Binder<'_> {
         last.qualify = qualify(select, &items);
         let _ = visit::nodes_mut(&mut last.qualify, &mut groups);
         let _ = visit::nodes_mut(&mut last.named_window, &mut groups);
-        for item in &mut items {
-            if let SelectValue::Written(written) = &mut item.expr {
-                let _ = visit::nodes_mut(written, &mut groups);
-            }
+        for written in items.iter_mut().filter_map(SelectExpr::written_mut) {
+            let _ = visit::nodes_mut(written, &mut groups);
         }
         let having = select.having.iter().flat_map(conjuncts);
         let (conditions, plain): (Vec<_>, Vec<_>) = having.partition(|part| has_subquery(part));
@@ -50,9 +49,8 @@ impl Binder<'_> {
         for condition in &mut conditions {
             let _ = visit::nodes_mut(condition, &mut groups);
         }
-        let left = items.iter().any(
-            |item| matches!(&item.expr, SelectValue::Written(written) if has_subquery(written)),
-        );
+        let written = || items.iter().filter_map(SelectExpr::written);
+        let left = written().any(has_subquery);
         let is_grouped = (!keys.is_empty() || groups.has_aggregates) && !groups.parts.is_empty();
         let has_subqueries = left || !conditions.is_empty();
         if !is_grouped || !has_subqueries {
@@ -64,13 +62,11 @@ impl Binder<'_> {
         for condition in &conditions {
             named = self.filter_with_subqueries(named, condition)?;
         }
-        for item in &items {
-            if let SelectValue::Written(written) = &item.expr {
-                named = self.join_subqueries(named, written)?;
-            }
+        for item in written() {
+            named = self.join_subqueries(named, item)?;
         }
         let rel = project(self.context, named.0, &named.1, &items, Some(&last))?;
-        with_distinct(rel, select).map(Some)
+        Ok(Some(with_distinct(rel, select)))
     }
 
     /// The groups of a SELECT with `parts` as columns. Behind them is what rows are grouped by, under its names in FROM: subqueries may speak of it.
@@ -154,7 +150,7 @@ impl VisitorMut for Groups<'_> {
         if self.depth > 0 || stays(self.context, expr) {
             return ControlFlow::Continue(());
         }
-        self.has_aggregates |= has(expr, |part| is_aggregate(self.context, part));
+        self.has_aggregates |= visit::any(expr, |part| is_aggregate(self.context, part));
         let name = ast::Expr::Identifier(Ident::new(name_of(self.parts.len())));
         self.parts.push(std::mem::replace(expr, name));
         ControlFlow::Continue(())
@@ -167,7 +163,7 @@ fn stays(context: &PlanContext<'_>, expr: &ast::Expr) -> bool {
     match expr {
         // Some functions want their arguments written there, and IN as many values as the subquery has columns.
         E::Value(_) | E::Interval(_) | E::TypedString(_) | E::Tuple(_) => true,
-        _ => !is_aggregate(context, expr) && (has_subquery(expr) || has(expr, is_over)),
+        _ => !is_aggregate(context, expr) && (has_subquery(expr) || visit::any(expr, is_over)),
     }
 }
 
@@ -175,17 +171,4 @@ pub(super) fn is_aggregate(context: &PlanContext<'_>, expr: &ast::Expr) -> bool 
     matches!(expr, ast::Expr::Function(function) if function.over.is_none()
         && (aggregate::find(&function.name.to_string()).is_ok_and(|found| found.is_some())
             || super::python::aggregate::find(context, function).is_ok_and(|found| found.is_some())))
-}
-
-fn is_over(expr: &ast::Expr) -> bool {
-    matches!(expr, ast::Expr::Function(function) if function.over.is_some())
-}
-
-/// Whether an expression is or holds such a one.
-fn has(expr: &ast::Expr, is_such: impl Fn(&ast::Expr) -> bool) -> bool {
-    let found = visit::expressions(expr, |part| match is_such(part) {
-        true => ControlFlow::Break(()),
-        false => ControlFlow::Continue(()),
-    });
-    found.is_break()
 }

@@ -25,7 +25,7 @@ use super::correlation::Mixed;
 use super::expr::{self, Analyzer};
 use super::join;
 use super::query::Binder;
-use super::scope::{Scope, ScopeColumn};
+use super::scope::{Naming, Scope, ScopeColumn};
 use crate::context::PlanContext;
 use crate::error::Result;
 use crate::rel::expr::{column, literal_expr};
@@ -170,11 +170,11 @@ impl Binder<'_> {
 
 /// Makes the scope describe all columns of the relation. Columns that it lacks get no names.
 fn aligned((rel, mut scope): Named) -> Named {
-    for (entry, column) in scope.columns.iter_mut().zip(&rel.columns) {
-        entry.column = column.clone();
-    }
+    scope.describe(&rel);
     for column in rel.columns.iter().skip(scope.columns.len()) {
-        scope.columns.push(ScopeColumn::hidden(column.clone()));
+        scope
+            .columns
+            .push(ScopeColumn::new(column.clone(), Naming::Hidden));
     }
     (rel, scope)
 }
@@ -204,12 +204,10 @@ fn boolean(value: Option<bool>) -> Expr {
 
 /// GROUP BY the columns at `keys`, with calls of aggregates of at most one column.
 fn aggregated(rel: &RelRef, keys: &[usize], calls: &[(&str, Option<usize>)]) -> Result<RelRef> {
-    let mut columns: Vec<Column> = keys.iter().map(|key| rel.columns[*key].clone()).collect();
-    columns.iter_mut().for_each(|column| column.time = None);
+    let mut columns = Vec::from_iter(keys.iter().map(|key| rel.columns[*key].without_time()));
     for (function, argument) in calls {
-        let argument = argument.iter().map(|at| rel.columns[*at].field.clone());
-        let arguments: Vec<LogicalField> = argument.collect();
-        let field = aggregate::result_type(function, &arguments, true)?;
+        let argument = argument.map(|at| rel.columns[at].field.clone());
+        let field = aggregate::result_type(function, argument.as_slice(), true)?;
         columns.push(column(&format!("${}", function.to_lowercase()), field));
     }
     let aggregates = calls

@@ -12,40 +12,19 @@ pub use super::signature::TvfInput;
 use super::signature::{self, Signature};
 use crate::error::{Result, SqlError};
 
-const FORMS: [Form; 4] = [
-    Form {
-        name: "TUMBLE",
-        kind: WindowKind::Tumble,
-        slide: None,
-        size: "SIZE",
-        has_offset: true,
-    },
-    Form {
-        name: "HOP",
-        kind: WindowKind::Hop,
-        slide: Some("SLIDE"),
-        size: "SIZE",
-        has_offset: true,
-    },
-    Form {
-        name: "CUMULATE",
-        kind: WindowKind::Cumulate,
-        slide: Some("STEP"),
-        size: "SIZE",
-        has_offset: true,
-    },
-    Form {
-        name: "SESSION",
-        kind: WindowKind::Session,
-        slide: None,
-        size: "GAP",
-        has_offset: false,
-    },
+/// The windowing functions, with the names of their durations in order. The last one is the size.
+const FORMS: [(&str, WindowKind, &[&str]); 4] = [
+    ("TUMBLE", WindowKind::Tumble, &["SIZE"]),
+    ("HOP", WindowKind::Hop, &["SLIDE", "SIZE"]),
+    ("CUMULATE", WindowKind::Cumulate, &["STEP", "SIZE"]),
+    ("SESSION", WindowKind::Session, &["GAP"]),
 ];
 
 /// A call of TUMBLE, HOP, CUMULATE or SESSION in FROM. All times in milliseconds.
 #[derive(Debug, Clone, PartialEq)]
 pub struct WindowTvf {
+    /// The function's name in capitals.
+    pub name: &'static str,
     /// Which of them.
     pub kind: WindowKind,
     /// What is windowed.
@@ -68,102 +47,61 @@ pub struct WindowTvf {
 pub fn window_tvf(factor: &TableFactor) -> Option<Result<WindowTvf>> {
     let (ident, args, alias) = signature::call(factor)?;
     let form = FORMS
-        .iter()
-        .find(|form| form.name.eq_ignore_ascii_case(&ident.value))?;
-    let call = form.call(ident, args, alias.cloned());
-    Some(call.map_err(|error| error.at_name(ident)))
+        .into_iter()
+        .find(|(name, ..)| name.eq_ignore_ascii_case(&ident.value))?;
+    Some(read(form, args, alias.cloned()).map_err(|error| error.at_name(ident)))
 }
 
-/// Parameters of one function after DATA and TIMECOL, in the order in which they are given without names.
-struct Form {
-    name: &'static str,
-    kind: WindowKind,
-    slide: Option<&'static str>,
-    size: &'static str,
-    has_offset: bool,
-}
-
-impl Form {
-    fn parameters(&self) -> Vec<&'static str> {
-        let mut parameters = vec!["DATA", "TIMECOL"];
-        parameters.extend(self.slide);
-        parameters.push(self.size);
-        if self.has_offset {
-            parameters.push("OFFSET");
-        }
-        parameters
+fn read(
+    (name, kind, durations): (&'static str, WindowKind, &[&'static str]),
+    args: &[FunctionArg],
+    alias: Option<TableAlias>,
+) -> Result<WindowTvf> {
+    let has_offset = kind != WindowKind::Session;
+    let offset = if has_offset { " [, OFFSET]" } else { "" };
+    let listed = durations.join(", ");
+    let mut parameters = [&["DATA", "TIMECOL"], durations].concat();
+    parameters.extend(has_offset.then_some("OFFSET"));
+    let signature = Signature {
+        name,
+        parameters,
+        usage: format!("usage: {name}(TABLE t, DESCRIPTOR(timecol), {listed}{offset})"),
+    };
+    let values = signature.assign(args)?;
+    let required = |index: usize| {
+        values[index].ok_or_else(|| {
+            let parameter = signature.parameters[index];
+            SqlError::new(format!(
+                "{name} is missing the required argument {parameter}"
+            ))
+            .hint(signature.usage.clone())
+        })
+    };
+    let duration = |index: usize| positive(&signature, durations[index], required(2 + index)?);
+    let data = required(0)?;
+    let (input, partition_by) = signature.input("DATA", data)?;
+    if !partition_by.is_empty() && kind != WindowKind::Session {
+        return Err(SqlError::unsupported(format!("PARTITION BY in {name}")).at(data));
     }
-
-    fn signature(&self) -> Signature {
-        let slide = self
-            .slide
-            .map_or(String::new(), |slide| format!("{slide}, "));
-        let offset = if self.has_offset { " [, OFFSET]" } else { "" };
-        Signature {
-            name: self.name,
-            parameters: self.parameters(),
-            usage: format!(
-                "usage: {}(TABLE t, DESCRIPTOR(timecol), {slide}{}{offset})",
-                self.name, self.size
-            ),
-        }
+    let offset = values.get(2 + durations.len()).copied().flatten();
+    let window = WindowTvf {
+        name,
+        kind,
+        input,
+        partition_by,
+        time_column: signature.descriptor("TIMECOL", required(1)?)?,
+        slide_ms: if durations.len() > 1 { duration(0)? } else { 0 },
+        size_ms: duration(durations.len() - 1)?,
+        offset_ms: offset.map_or(Ok(0), |offset| millis(&signature, "OFFSET", offset))?,
+        alias,
+    };
+    // Flink asks the same of CUMULATE, and cuts HOP into slices of the greatest common divisor.
+    if kind == WindowKind::Cumulate && window.size_ms % window.slide_ms != 0 {
+        return Err(SqlError::new(
+            "SIZE of CUMULATE must be an integral multiple of STEP",
+        ));
     }
-
-    fn call(
-        &self,
-        ident: &Ident,
-        args: &[FunctionArg],
-        alias: Option<TableAlias>,
-    ) -> Result<WindowTvf> {
-        let signature = self.signature();
-        let values = signature.assign(args)?;
-        let get = |name: &str| {
-            let mut parameters = signature.parameters.iter();
-            let index = parameters.position(|parameter| *parameter == name);
-            index.and_then(|index| values[index])
-        };
-        let required = |name: &str| {
-            get(name).ok_or_else(|| {
-                SqlError::new(format!(
-                    "{} is missing the required argument {name}",
-                    self.name
-                ))
-                .hint(signature.usage.clone())
-            })
-        };
-        let data = required("DATA")?;
-        let (input, partition_by) = signature.input("DATA", data)?;
-        if !partition_by.is_empty() && self.kind != WindowKind::Session {
-            let error = SqlError::unsupported(format!("PARTITION BY in {}", self.name));
-            return Err(error.at(data));
-        }
-        let window = WindowTvf {
-            kind: self.kind,
-            input,
-            partition_by,
-            time_column: signature.descriptor("TIMECOL", required("TIMECOL")?)?,
-            slide_ms: match self.slide {
-                Some(slide) => positive(&signature, slide, required(slide)?)?,
-                None => 0,
-            },
-            size_ms: positive(&signature, self.size, required(self.size)?)?,
-            offset_ms: get("OFFSET")
-                .map_or(Ok(0), |offset| millis(&signature, "OFFSET", offset))?,
-            alias,
-        };
-        self.check(&window).map_err(|error| error.at_name(ident))?;
-        Ok(window)
-    }
-
-    fn check(&self, window: &WindowTvf) -> Result<()> {
-        // Flink asks the same of CUMULATE, and cuts HOP into slices of the greatest common divisor.
-        if self.kind == WindowKind::Cumulate && window.size_ms % window.slide_ms != 0 {
-            return Err(SqlError::new(
-                "SIZE of CUMULATE must be an integral multiple of STEP",
-            ));
-        }
-        Ok(())
-    }
+    Ok(window)
 }
 
 fn millis(signature: &Signature, parameter: &str, value: &Expr) -> Result<i64> {

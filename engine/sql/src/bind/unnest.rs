@@ -8,12 +8,13 @@ use weir_dataflow::types::{LogicalField, LogicalType};
 
 use super::call;
 use super::expr::Analyzer;
-use super::scope::Scope;
+use super::scope::{Scope, name_columns};
 use crate::context::PlanContext;
 use crate::error::{Result, SqlError};
+use crate::parse::syntax::column_aliases;
 use crate::rel::expr::{column, conjunction, is_true};
 use crate::rel::inputs::{as_input_ref, input_ref, replace_inputs};
-use crate::rel::{Column, Rel, RelOp, RelRef, Unnest, constant, filter_by};
+use crate::rel::{Column, Rel, RelOp, RelRef, Unnest, constant, extended, filter_by};
 
 /// An UNNEST that is not yet applied to what stands in front of it.
 pub(super) struct Unnested {
@@ -50,9 +51,7 @@ pub(super) fn alone(
     Some(unnested.and_then(|(unnested, scope)| {
         let rel = apply(constant::one_row(), unnested, false, Vec::new())?;
         let kept = rel.columns.len() - scope.columns.len()..rel.columns.len();
-        let columns = rel.columns[kept.clone()].to_vec();
-        let projection = kept.map(input_ref).collect();
-        Ok((Rel::calc(rel, None, projection, columns), scope))
+        Ok((Rel::select(rel, kept), scope))
     }))
 }
 
@@ -110,21 +109,12 @@ fn read(
     if with_ordinality {
         columns.push(ordinality());
     }
-    if let Some(alias) = alias
-        && !alias.columns.is_empty()
-    {
-        if alias.columns.len() != columns.len() {
-            return Err(SqlError::new(format!(
-                "the column alias list has {} names, but UNNEST returns {} columns",
-                alias.columns.len(),
-                columns.len()
-            ))
-            .at(factor));
-        }
-        for (column, name) in columns.iter_mut().zip(&alias.columns) {
-            column.name = name.name.value.clone();
-        }
-    }
+    name_columns(
+        &mut columns,
+        &column_aliases(alias.as_ref()),
+        "UNNEST returns",
+    )
+    .map_err(|error| error.at(factor))?;
     let qualifier = alias.as_ref().map(|alias| alias.name.value.as_str());
     let scope = Scope::of_relation(qualifier, &columns);
     let unnested = Unnested {
@@ -190,11 +180,8 @@ fn expand(left: RelRef, unnested: Unnested, outer: bool, condition: Option<Expr>
     let (input, collection) = match place {
         Some(place) => (left, place),
         None => {
-            let mut projection: Vec<Expr> = (0..width).map(input_ref).collect();
-            projection.push(unnested.collection);
-            let mut columns = left.columns.clone();
-            columns.push(column("$collection", unnested.field));
-            (Rel::calc(left, None, projection, columns), width)
+            let column = column("$collection", unnested.field);
+            (extended(left, vec![(unnested.collection, column)]), width)
         }
     };
     let mut columns = input.columns.clone();
@@ -218,11 +205,5 @@ fn expand(left: RelRef, unnested: Unnested, outer: bool, condition: Option<Expr>
         return rel;
     }
     // The computed collection goes away again.
-    let kept: Vec<usize> = (0..all).filter(|index| *index != width).collect();
-    let columns = kept
-        .iter()
-        .map(|index| rel.columns[*index].clone())
-        .collect();
-    let projection = kept.into_iter().map(input_ref).collect();
-    Rel::calc(rel, None, projection, columns)
+    Rel::select(rel, (0..all).filter(|index| *index != width))
 }

@@ -11,7 +11,7 @@ use crate::context::PlanContext;
 use crate::error::{Result, SqlError};
 use crate::rel::expr::{self, binary, column};
 use crate::rel::inputs::input_ref;
-use crate::rel::{Column, Rel, RelRef, expr_schema};
+use crate::rel::{Column, RelRef, expr_schema, extended};
 use crate::statement::relation_name;
 
 /// The columns that a constraint names, by their places in the left side and behind it. `width`: that of the left side.
@@ -112,11 +112,8 @@ pub(super) fn apply(
         pairs.sort_unstable();
     }
     for pair in &pairs {
-        scope.columns.push(ScopeColumn {
-            qualifier: None,
-            column: either(context, *pair, &row)?.1,
-            naming: Naming::Common,
-        });
+        let (_, column) = either(context, *pair, &row)?;
+        scope.columns.push(ScopeColumn::new(column, Naming::Common));
     }
     Ok(Using { conditions, pairs })
 }
@@ -138,13 +135,10 @@ impl Using {
         if self.pairs.is_empty() {
             return Ok(joined);
         }
-        let mut columns = joined.columns.clone();
-        let mut projection: Vec<Expr> = (0..columns.len()).map(input_ref).collect();
-        for pair in &self.pairs {
-            let (value, column) = either(context, *pair, &joined.columns)?;
-            projection.push(value);
-            columns.push(column);
-        }
-        Ok(Rel::calc(joined, None, projection, columns))
+        let pairs = self.pairs.iter();
+        let common = pairs
+            .map(|pair| either(context, *pair, &joined.columns))
+            .try_collect()?;
+        Ok(extended(joined, common))
     }
 }

@@ -8,7 +8,7 @@ use sqlparser::ast::{CaseWhen, Expr, Ident, Query, SetExpr, TableAlias, Value, V
 
 use super::query::{project, rename};
 use super::scope::Scope;
-use super::select_list::{SelectExpr, SelectValue};
+use super::select_list::SelectExpr;
 use crate::context::PlanContext;
 use crate::error::{Result, SqlError};
 use crate::rel::RelRef;
@@ -36,12 +36,8 @@ pub(super) fn values(context: &PlanContext<'_>, values: &Values) -> Result<RelRe
     }
     let input = numbers(rows.len());
     let scope = Scope::of_relation(None, &input.columns);
-    let items: Vec<SelectExpr> = (0..width)
-        .map(|column| SelectExpr {
-            name: format!("EXPR${column}"),
-            expr: SelectValue::Written(Box::new(choice(&rows, column))),
-        })
-        .collect();
+    let item = |column| SelectExpr::of(format!("EXPR${column}"), choice(&rows, column));
+    let items = Vec::from_iter((0..width).map(item));
     project(context, input, &scope, &items, None).map_err(|mut error| {
         let rows = "the rows of VALUES have";
         error.message = error.message.replace("the results of CASE have", rows);

@@ -1,7 +1,5 @@
 //! ALTER TABLE: what becomes of a table's definition. Nothing of it touches data.
 
-use std::ops::ControlFlow;
-
 use sqlparser::ast::{Expr, Ident};
 
 use super::{Column, ColumnKind, Table, ddl};
@@ -106,18 +104,11 @@ fn check_unused(table: &Table, names: &[Ident]) -> Result<()> {
 }
 
 fn reads(expr: &Expr, column: &str) -> bool {
-    let found = visit::expressions(expr, |expr| {
-        let first = match expr {
-            Expr::Identifier(ident) => Some(ident),
-            Expr::CompoundIdentifier(idents) => idents.first(),
-            _ => None,
-        };
-        match first {
-            Some(ident) if ident.value == column => ControlFlow::Break(()),
-            _ => ControlFlow::Continue(()),
-        }
-    });
-    found.is_break()
+    visit::any(expr, |expr| match expr {
+        Expr::Identifier(name) => name.value == column,
+        Expr::CompoundIdentifier(names) => names.first().is_some_and(|name| name.value == column),
+        _ => false,
+    })
 }
 
 fn add(table: &mut Table, elements: &CreateTable, places: &[ColumnPlace]) -> Result<()> {

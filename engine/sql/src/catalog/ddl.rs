@@ -9,8 +9,8 @@ use super::{Catalog, Column, ColumnKind, Path, Relation, Table, Watermark, icebe
 use crate::budget;
 use crate::error::{Result, SqlError};
 use crate::statement::{
-    ColumnDefinition, ColumnDefinitionKind, CreateTable, Distribution, LikeClause, LikeFeature,
-    LikeStrategy, WatermarkDefinition, relation_name,
+    ColumnDefinition, CreateTable, Distribution, LikeClause, LikeFeature, LikeStrategy,
+    WatermarkDefinition, relation_name,
 };
 
 /// The table that a CREATE TABLE makes.
@@ -80,23 +80,9 @@ pub(crate) fn is_taken(
 
 /// A column as declared.
 pub(super) fn column(definition: &ColumnDefinition) -> Column {
-    let kind = match &definition.kind {
-        ColumnDefinitionKind::Physical(field) => ColumnKind::Physical(field.clone()),
-        ColumnDefinitionKind::Metadata {
-            field,
-            from,
-            is_virtual,
-        } => ColumnKind::Metadata {
-            field: field.clone(),
-            key: from.as_ref().unwrap_or(&definition.name.value).clone(),
-            is_aliased: from.is_some(),
-            is_virtual: *is_virtual,
-        },
-        ColumnDefinitionKind::Computed(expr) => ColumnKind::Computed(expr.clone()),
-    };
     Column {
         name: definition.name.value.clone(),
-        kind,
+        kind: definition.kind.clone(),
         comment: definition.comment.clone(),
     }
 }
@@ -285,14 +271,7 @@ fn copy(
 
 /// A feature's own rule, else the one for ALL, else INCLUDING (OVERWRITING for options). As in Flink, ALL leaves out the distribution.
 fn strategy(like: &LikeClause, feature: LikeFeature) -> LikeStrategy {
-    let rule = |feature| {
-        Some(
-            like.rules
-                .iter()
-                .find(|rule| rule.feature == feature)?
-                .strategy,
-        )
-    };
+    let rule = |feature| like.rules.get(&feature).copied();
     let default = if feature == LikeFeature::Options {
         LikeStrategy::Overwriting
     } else {

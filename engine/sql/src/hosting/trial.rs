@@ -8,7 +8,6 @@ use weir_proto::v1::java_question::Subject;
 use weir_proto::v1::{self, java_answer};
 
 use super::Jar;
-use crate::budget::Budget;
 use crate::error::{Result, SqlError};
 use crate::java::JavaResolver;
 use crate::options::{misspelled_key, unknown_key};
@@ -16,7 +15,7 @@ use crate::properties::Properties;
 use crate::session::{Session, SessionDefaults, StatementResult};
 use crate::statement::{Spanned, Statement};
 use crate::submitted::Environment;
-use crate::{jars, parse, plan_file, stack};
+use crate::{jars, plan_file, stack};
 
 /// What the resolver has said during a trial.
 #[derive(Debug, Default)]
@@ -87,9 +86,7 @@ pub(super) fn obstacle(
     }
     // Dropping the syntax trees needs the large stack too.
     let planned = stack::with_large(|| {
-        let mut budget = Budget::script(environment.cancellation.clone());
-        let statements = parse::parse_within(text, properties, &mut budget)?;
-        let session = observed.session(defaults.clone(), budget)?;
+        let (session, statements) = observed.open(text, defaults.clone(), properties)?;
         plan(session, &statements, &findings)
     })?;
     match (planned, findings.outage.get()) {

@@ -11,16 +11,13 @@ use super::identity::meaning;
 use super::{Lowering, encode, exchange, holds_output, time_zone, window_spec};
 use crate::error::{Result, SqlError};
 use crate::rel::operator::{Node, NodeId};
-use crate::rel::{Aggregate, Column, Rel, RelRef, WindowProperty, WindowSource, keys, row_schema};
+use crate::rel::{
+    Aggregate, Column, GroupAggregate, Rel, WindowAggregate, WindowSource, keys, row_schema,
+};
 
 impl Lowering<'_> {
-    pub(super) fn window_aggregate(
-        &mut self,
-        rel: &Rel,
-        input: &RelRef,
-        window: &WindowSource,
-        (keys, aggregates, properties): (&[usize], &[Aggregate], &[WindowProperty]),
-    ) -> Result<Node> {
+    pub(super) fn window_aggregate(&mut self, rel: &Rel, op: &WindowAggregate) -> Result<Node> {
+        let (input, window, keys, aggregates) = (&op.input, &op.window, &op.keys, &op.aggregates);
         let by_clock = rel.window.is_some_and(|window| window.by_clock);
         if matches!(window, WindowSource::Attached { .. }) && (by_clock || rel.updating) {
             return Err(SqlError::unsupported(
@@ -32,7 +29,7 @@ impl Lowering<'_> {
         let mut aggregate = v1::WindowAggregate {
             key_columns: encode::indexes(keys),
             aggregates: calls(aggregates, &rel.columns[keys.len()..]),
-            window_properties: properties.iter().map(|p| p.name().to_owned()).collect(),
+            window_properties: op.properties.iter().map(|p| p.name().to_owned()).collect(),
             phase: Phase::Single.into(),
             time_zone: time_zone(self.context, rel),
             input_retracts: input.updating,
@@ -73,13 +70,8 @@ impl Lowering<'_> {
         Ok(self.keyed(rel, Kind::WindowAggregate(aggregate), name, meaning, inputs))
     }
 
-    pub(super) fn group_aggregate(
-        &mut self,
-        rel: &Rel,
-        input: &RelRef,
-        (keys, aggregates, empty_sets): (&[usize], &[Aggregate], &[i32]),
-        state_ttl_ms: u64,
-    ) -> Result<Node> {
+    pub(super) fn group_aggregate(&mut self, rel: &Rel, op: &GroupAggregate) -> Result<Node> {
+        let (input, keys, aggregates) = (&op.input, &op.keys, &op.aggregates);
         let mut inputs = self.lower(input)?;
         let row_key = keys::of_kept_rows(rel).filter(|_| input.updating);
         let mut aggregate = v1::GroupAggregate {
@@ -87,13 +79,13 @@ impl Lowering<'_> {
             aggregates: calls(aggregates, &rel.columns[keys.len()..]),
             input_retracts: input.updating,
             emit_update_before: true,
-            state_ttl_ms,
+            state_ttl_ms: op.state_ttl_ms.unwrap_or(self.state_ttl_ms()),
             phase: Phase::Single.into(),
             row_key: row_key.map(|key| v1::RowKey {
                 columns: encode::indexes(&key),
             }),
             holds_output: holds_output(rel),
-            empty_sets: empty_sets.to_vec(),
+            empty_sets: op.empty_sets.clone(),
             ..Default::default()
         };
         let meaning = meaning::group_aggregate(keys, aggregates, &input.columns);
@@ -166,22 +158,9 @@ fn local_schema(
 }
 
 fn calls(aggregates: &[Aggregate], out: &[Column]) -> Vec<v1::AggregateCall> {
-    aggregates
-        .iter()
-        .zip(out)
-        .map(|(call, column)| v1::AggregateCall {
-            function: call.function.clone(),
-            arguments: encode::indexes(&call.arguments),
-            distinct: call.distinct,
-            filter: call.filter.map(encode::index),
-            name: column.name.clone(),
-            python: call
-                .python
-                .as_ref()
-                .filter(|_| call.function == agg::PYTHON)
-                .map(|python| python.function.clone()),
-            ..Default::default()
-        })
+    let calls = aggregates.iter().zip(out);
+    calls
+        .map(|(call, column)| encode::call(call, column))
         .collect()
 }
 

@@ -5,9 +5,9 @@
 
 use std::collections::BTreeSet;
 
-use datafusion_common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion_expr::Expr;
 use weir_dataflow::agg::SQUARED_DISTANCES;
+use weir_expr::tree;
 use weir_proto::v1::JoinKind;
 use weir_proto::v1::group_aggregate::EmptyResult;
 use weir_proto::v1::operator::Kind;
@@ -16,7 +16,7 @@ use weir_proto::v1::window_aggregate::Phase;
 use super::Lowering;
 use super::provisional::divisor;
 use crate::error::Result;
-use crate::rel::inputs::{as_input_ref, collect_inputs};
+use crate::rel::inputs::{as_input_ref, references};
 use crate::rel::sink::SinkPlan;
 use crate::rel::walk::{self, ByAddress};
 use crate::rel::{RelOp, RelRef};
@@ -111,21 +111,14 @@ fn divided_by(query: &RelRef) -> Vec<RelRef> {
             continue;
         }
         match &rel.op {
-            RelOp::GroupAggregate {
-                input,
-                keys,
-                empty_sets,
-                ..
-            } => {
-                if keys.is_empty() || !empty_sets.is_empty() {
+            RelOp::GroupAggregate(group) => {
+                if group.keys.is_empty() || !group.empty_sets.is_empty() {
                     totals.push(rel.clone());
                 }
-                pending.extend(keys.get(column).map(|key| (input, *key)));
+                pending.extend(group.keys.get(column).map(|key| (&group.input, *key)));
             }
             RelOp::Calc(input, _, projection) => {
-                let mut read = BTreeSet::new();
-                collect_unguarded(&projection[column], &mut read);
-                pending.extend(read.into_iter().map(|column| (input, column)));
+                pending.extend(unguarded(&projection[column]).map(|column| (input, column)));
             }
             RelOp::Join(join) => pending.push(match column.checked_sub(join.left.columns.len()) {
                 Some(column) => (&join.right, column),
@@ -145,14 +138,14 @@ fn divided_by(query: &RelRef) -> Vec<RelRef> {
 /// Adds the columns that an expression divides by, unless it also tests their values.
 fn collect_divisors(expr: &Expr, source: &RelRef, columns: &mut BTreeSet<usize>) {
     let (mut divisors, mut tested) = (BTreeSet::new(), BTreeSet::new());
-    let walked = expr.apply(|node| {
+    for node in tree::nodes(expr) {
         if let Some(divisor) = divisor(node).filter(|_| !is_variance(node, source)) {
-            collect_unguarded(divisor, &mut divisors);
+            divisors.extend(unguarded(divisor));
         }
         match node {
             Expr::ScalarFunction(call) => {
                 if let ("IF", [condition, ..]) = (call.name(), call.args.as_slice()) {
-                    collect_inputs(condition, &mut tested);
+                    tested.extend(references(condition));
                 }
             }
             Expr::Case(case) => {
@@ -160,24 +153,19 @@ fn collect_divisors(expr: &Expr, source: &RelRef, columns: &mut BTreeSet<usize>)
                 for test in case.expr.iter().chain(conditions) {
                     // COALESCE is such a CASE.
                     if !matches!(**test, Expr::IsNull(_) | Expr::IsNotNull(_)) {
-                        collect_inputs(test, &mut tested);
+                        tested.extend(references(test));
                     }
                 }
             }
             _ => {}
         }
-        Ok(TreeNodeRecursion::Continue)
-    });
-    debug_assert!(walked.is_ok());
+    }
     columns.extend(divisors.difference(&tested));
 }
 
 /// Whether a division is that of a variance, which is NULL for no rows.
 fn is_variance(division: &Expr, source: &RelRef) -> bool {
-    let RelOp::GroupAggregate {
-        keys, aggregates, ..
-    } = &source.op
-    else {
+    let RelOp::GroupAggregate(group) = &source.op else {
         return false;
     };
     let dividend = match division {
@@ -186,25 +174,16 @@ fn is_variance(division: &Expr, source: &RelRef) -> bool {
         _ => None,
     };
     let column = dividend.and_then(as_input_ref);
-    let call = column.and_then(|column| aggregates.get(column.checked_sub(keys.len())?));
+    let call =
+        column.and_then(|column| group.aggregates.get(column.checked_sub(group.keys.len())?));
     call.is_some_and(|call| call.function == SQUARED_DISTANCES)
 }
 
 /// Skips the expressions with which a query handles a count of 0 itself.
-fn collect_unguarded(expr: &Expr, columns: &mut BTreeSet<usize>) {
-    let walked = expr.apply(|node| {
-        Ok(match node {
-            Expr::Column(_) => {
-                collect_inputs(node, columns);
-                TreeNodeRecursion::Continue
-            }
-            Expr::Case(_) => TreeNodeRecursion::Jump,
-            Expr::ScalarFunction(call) if matches!(call.name(), "IF" | "NULLIF" | "GREATEST") => {
-                TreeNodeRecursion::Jump
-            }
-            _ => TreeNodeRecursion::Continue,
-        })
-    });
-    // The closure never fails, so neither does the walk.
-    debug_assert!(walked.is_ok());
+fn unguarded(expr: &Expr) -> impl Iterator<Item = usize> {
+    let is_guard = |node: &Expr| match node {
+        Expr::ScalarFunction(call) => matches!(call.name(), "IF" | "NULLIF" | "GREATEST"),
+        other => matches!(other, Expr::Case(_)),
+    };
+    tree::nodes_within(expr, move |node| !is_guard(node)).filter_map(as_input_ref)
 }

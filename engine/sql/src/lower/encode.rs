@@ -3,20 +3,21 @@
 use std::sync::Arc;
 
 use datafusion_common::DFSchema;
-use datafusion_common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion_common::tree_node::{Transformed, TreeNode};
 use datafusion_expr::Expr;
 use datafusion_expr::execution_props::ExecutionProps;
-use datafusion_expr::expr::ScalarFunction;
 use datafusion_expr::physical_planning_context::PhysicalPlanningContext;
 use datafusion_physical_expr::expressions::Column as PhysicalColumn;
 use datafusion_physical_expr::{PhysicalExpr, create_physical_expr};
+use weir_dataflow::agg;
 use weir_dataflow::schema::encode_schema;
+use weir_expr::tree;
 use weir_proto::v1;
 
 use crate::budget;
 use crate::error::{Result, SqlError};
-use crate::rel::inputs::as_input_ref;
-use crate::rel::{Column, error, expr_schema, fold, python, row_schema, text};
+use crate::rel::expr::spend_on_nodes;
+use crate::rel::{Aggregate, Column, error, expr_schema, fold, python, row_schema, text};
 
 /// The function that `||` is.
 const CONCAT: &str = "__concat";
@@ -35,7 +36,7 @@ pub(super) fn optional(value: Option<&Expr>, columns: &[Column]) -> Result<Optio
 
 /// `schema` is that of `columns`.
 fn in_schema(expr: &Expr, columns: &[Column], schema: &DFSchema) -> Result<v1::Expr> {
-    spend_on(expr)?;
+    spend_on_nodes(expr, STEPS_PER_ENCODED_NODE)?;
     python::refuse(expr, "this position")?;
     if let Some(error) = fold::constant_overflow(expr) {
         return Err(SqlError::of(error));
@@ -55,42 +56,16 @@ fn in_schema(expr: &Expr, columns: &[Column], schema: &DFSchema) -> Result<v1::E
     weir_expr::codec::encode(&physical, text.as_str()).map_err(|error| failed(&error))
 }
 
-/// DataFusion looks up each column reference by a linear search.
-fn spend_on(expr: &Expr) -> Result<()> {
-    // The closure never fails, so neither does the walk.
-    let _ = expr.apply(|node| {
-        budget::charge(STEPS_PER_ENCODED_NODE);
-        if let Some(index) = as_input_ref(node) {
-            budget::charge_search(index);
-        }
-        Ok(TreeNodeRecursion::Continue)
-    });
-    budget::check()
-}
-
 /// With each chain of `||` as one call. As calls in calls it would be as deep as it is long, and a message has a limit there.
 fn flat(expr: &Expr) -> Expr {
-    let flattened = expr.clone().transform_down(|node| {
-        let mut parts = Vec::new();
-        let function = match &node {
-            Expr::ScalarFunction(call) if call.func.name() == CONCAT => call.func.clone(),
-            _ => return Ok(Transformed::no(node)),
-        };
-        put_parts(&node, &mut parts);
-        let call = ScalarFunction::new_udf(function, parts);
-        Ok(Transformed::yes(Expr::ScalarFunction(call)))
-    });
-    // The closure never fails, so neither does the walk.
-    flattened.map_or_else(|_| expr.clone(), |flattened| flattened.data)
-}
-
-fn put_parts(expr: &Expr, parts: &mut Vec<Expr>) {
-    match expr {
-        Expr::ScalarFunction(call) if call.func.name() == CONCAT => {
-            call.args.iter().for_each(|part| put_parts(part, parts));
+    let is_concat = |node: &Expr| tree::is_call(node, CONCAT);
+    tree::replace(expr.clone(), |node| match node {
+        Expr::ScalarFunction(call) if is_concat(node) => {
+            let parts = tree::nodes_within(node, is_concat).filter(|part| !is_concat(part));
+            Some(call.func.call(parts.map(flat).collect()))
         }
-        part => parts.push(part.clone()),
-    }
+        _ => None,
+    })
 }
 
 /// With the names that errors show for the columns.
@@ -144,4 +119,21 @@ pub(super) fn index(index: usize) -> u32 {
 /// Positions on the wire.
 pub(super) fn indexes(indexes: &[usize]) -> Vec<u32> {
     indexes.iter().map(|at| index(*at)).collect()
+}
+
+/// A call of an aggregate function whose result is `column`.
+pub(super) fn call(call: &Aggregate, column: &Column) -> v1::AggregateCall {
+    let python = call
+        .python
+        .as_ref()
+        .filter(|_| call.function == agg::PYTHON);
+    v1::AggregateCall {
+        function: call.function.clone(),
+        arguments: indexes(&call.arguments),
+        distinct: call.distinct,
+        filter: call.filter.map(index),
+        name: column.name.clone(),
+        python: python.map(|python| python.function.clone()),
+        ..Default::default()
+    }
 }

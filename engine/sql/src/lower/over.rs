@@ -166,17 +166,9 @@ fn sorted_spec(over: &Over, order: &SortKey, out: &[Column]) -> Result<v1::OverA
 pub(super) fn encoded_calls(over: &Over, out: &[Column]) -> Vec<v1::OverCall> {
     let results = &out[over.input.columns.len().min(out.len())..];
     let calls = over.calls.iter().zip(results);
-    calls
-        .map(|(call, column)| v1::OverCall {
-            call: Some(v1::AggregateCall {
-                function: call.call.function.clone(),
-                arguments: encode::indexes(&call.call.arguments),
-                distinct: call.call.distinct,
-                filter: call.call.filter.map(encode::index),
-                name: column.name.clone(),
-                ..Default::default()
-            }),
-            offset: call.offset,
-        })
-        .collect()
+    let encoded = calls.map(|(over, column)| v1::OverCall {
+        call: Some(encode::call(&over.call, column)),
+        offset: over.offset,
+    });
+    encoded.collect()
 }

@@ -1,8 +1,8 @@
 //! What the job graph records about each operator.
 
 use datafusion_common::ScalarValue;
-use datafusion_common::tree_node::TreeNode as _;
 use datafusion_expr::{Expr, Operator};
+use weir_expr::tree;
 use weir_proto::v1;
 use weir_proto::v1::expression_node::Kind as NodeKind;
 use weir_proto::v1::operator::Kind;
@@ -56,8 +56,8 @@ fn function(node: &v1::ExpressionNode) -> Option<&str> {
 pub(super) fn own_key(rel: &Rel) -> Option<Vec<u32>> {
     let has_own = match &rel.op {
         RelOp::Scan(_)
-        | RelOp::GroupAggregate { .. }
-        | RelOp::WindowAggregate { .. }
+        | RelOp::GroupAggregate(_)
+        | RelOp::WindowAggregate(_)
         | RelOp::ChangelogNormalize(..) => true,
         RelOp::Rank(rank) => rank.with_rank || rank.end == RankEnd::Constant(rank.start),
         _ => false,
@@ -86,17 +86,14 @@ fn subtracted(watermark: &Expr) -> Option<(&Expr, u64)> {
         _ => return None,
     };
     let is_interval = |expr: &Expr| {
-        Ok(matches!(
-            expr,
-            Expr::Literal(
-                ScalarValue::DurationMillisecond(_) | ScalarValue::IntervalYearMonth(_),
-                _
-            )
-        ))
+        matches!(
+            expr.as_literal(),
+            Some(ScalarValue::DurationMillisecond(_) | ScalarValue::IntervalYearMonth(_))
+        )
     };
     match delay {
         Expr::Literal(ScalarValue::DurationMillisecond(Some(millis)), _)
-            if !time.exists(is_interval).ok()? =>
+            if !tree::nodes(time).any(is_interval) =>
         {
             Some((time, u64::try_from(*millis).ok()?))
         }

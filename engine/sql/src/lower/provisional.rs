@@ -1,17 +1,15 @@
 //! Finds the Calcs that divide by the count of a correlated subquery, which is 0 until its first match arrives. See `Calc.provisional`.
 
-use std::collections::BTreeSet;
-
-use datafusion_common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion_common::{DFSchema, ScalarValue};
 use datafusion_expr::{BinaryExpr, Expr, Operator};
+use weir_expr::tree;
 use weir_proto::v1::JoinKind;
 
 use crate::budget;
 use crate::error::Result;
 use crate::rel::expr::{conjuncts, exact, is_true};
 use crate::rel::fold::fold;
-use crate::rel::inputs::{collect_inputs, input_ref, replace_inputs};
+use crate::rel::inputs::{input_ref, read_by, replace_inputs};
 use crate::rel::{Column, Rel, RelOp, expr_schema};
 
 /// For each column, the literal that it is while the aggregate subqueries below have no match.
@@ -23,27 +21,19 @@ pub(super) fn condition(
     filter: Option<&Expr>,
     projection: &[Expr],
 ) -> Result<Option<Expr>> {
-    let divides = |expr: &&Expr| {
-        expr.exists(|node| Ok(divisor(node).is_some()))
-            .unwrap_or(true)
-    };
+    let divides = |expr: &&Expr| tree::nodes(expr).any(|node| divisor(node).is_some());
     let dividing = Vec::from_iter(filter.into_iter().chain(projection).filter(divides));
     if dividing.is_empty() || !input.updating {
         return Ok(None);
     }
     let (values, schema) = (unmatched(input)?, expr_schema(&input.columns)?);
-    let mut guarded = BTreeSet::new();
-    for test in filter.into_iter().flat_map(conjuncts) {
-        if is_never_true(&evaluated(&test, &values, &schema)) {
-            collect_inputs(&test, &mut guarded);
-        }
-    }
-    let mut read = BTreeSet::new();
-    for expr in dividing {
-        if divides_by_zero(&evaluated(expr, &values, &schema)) {
-            collect_inputs(expr, &mut read);
-        }
-    }
+    let mut guards = Vec::from_iter(filter.into_iter().flat_map(conjuncts));
+    guards.retain(|test| is_never_true(&evaluated(test, &values, &schema)));
+    let fails = |expr: &&Expr| divides_by_zero(&evaluated(expr, &values, &schema));
+    let (guarded, read) = (
+        read_by(&guards),
+        read_by(dividing.into_iter().filter(fails)),
+    );
     let tests = read.difference(&guarded).filter_map(|column| {
         Some(match values[*column].clone()? {
             Expr::Literal(value, _) if value.is_null() => input_ref(*column).is_null(),
@@ -83,10 +73,7 @@ fn unmatched(rel: &Rel) -> Result<Unmatched> {
 fn is_aggregate(rel: &Rel) -> bool {
     match &rel.op {
         RelOp::Calc(input, ..) => is_aggregate(input),
-        op => matches!(
-            op,
-            RelOp::GroupAggregate { .. } | RelOp::WindowAggregate { .. }
-        ),
+        op => matches!(op, RelOp::GroupAggregate(_) | RelOp::WindowAggregate(_)),
     }
 }
 
@@ -135,17 +122,13 @@ fn divides_by_zero(expr: &Expr) -> bool {
         Expr::BinaryExpr(or) if or.op == Operator::Or && is_true(&or.left) => false,
         Expr::BinaryExpr(and) if and.op == Operator::And && is_never_true(&and.left) => false,
         _ => {
-            let mut found = divisor(expr)
+            let is_zero = divisor(expr)
                 .and_then(Expr::as_literal)
                 .is_some_and(|value| {
                     let zero = ScalarValue::new_zero(&value.data_type());
                     !value.data_type().is_floating() && zero.is_ok_and(|zero| zero == *value)
                 });
-            let walked = expr.apply_children(|operand| {
-                found |= divides_by_zero(operand);
-                Ok(TreeNodeRecursion::Continue)
-            });
-            walked.is_ok() && found
+            is_zero || tree::operands(expr).into_iter().any(divides_by_zero)
         }
     }
 }

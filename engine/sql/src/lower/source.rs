@@ -1,7 +1,6 @@
 //! A scan as a source operator.
 
-use std::collections::BTreeSet;
-
+use datafusion_expr::Expr;
 use weir_common::settings::CDC_EVENTS_DUPLICATE;
 use weir_connectors_api::{ADVANCE_WHEN_QUIET, ConnectorRegistry, Options};
 use weir_dataflow::placeholder;
@@ -69,22 +68,20 @@ impl Lowering<'_> {
         };
         // The changes of a key are spread over the files, so one subtask reads all of them in order.
         let single = source.connector == "filesystem" && rel.updating;
+        let name = format!("Source: {}", source.table);
+        // What is read of a table may change, its splits are the same.
+        let meaning = meaning::table(&source.table, &source.connector);
         let mut node = Node {
-            name: format!("Source: {}", source.table),
-            // What is read of a table may change, its splits are the same.
-            meaning: meaning::table(&source.table, &source.connector),
             conditions: meaning::conditions(scan.filter.as_ref(), &rel.columns),
-            kind: Kind::Source(source),
             schema: encode::schema(&rel.columns),
-            inputs: Vec::new(),
             single,
             own_parallelism: own_parallelism(&scan.table.options, "scan.parallelism")
                 .filter(|_| !single),
             updating: rel.updating,
             key: properties::own_key(rel),
             watermark_delay_ms,
-            every_change: false,
             bounded: scan.bounded,
+            ..Node::new(Kind::Source(source), name, meaning)
         };
         if let Some(mut jar) = scan.jar.as_deref().cloned() {
             jar.table.get_or_insert_default().columns =
@@ -139,12 +136,8 @@ fn filled_columns(context: &PlanContext<'_>, scan: &Scan) -> Vec<String> {
     {
         return Vec::new();
     }
-    let mut used = BTreeSet::new();
-    for expr in &scan.projection {
-        if inputs::as_input_ref(expr).is_none() {
-            inputs::collect_inputs(expr, &mut used);
-        }
-    }
+    let is_computed = |expr: &&Expr| inputs::as_input_ref(expr).is_none();
+    let used = inputs::read_by(scan.projection.iter().filter(is_computed));
     let read = scan.read.iter().enumerate();
     read.filter(|(at, (column, _))| {
         !used.contains(at)
@@ -176,10 +169,7 @@ fn quiet_advance(
     let is_instant = column
         .is_some_and(|column| matches!(column.field.logical_type, LogicalType::TimestampLtz(_)));
     // A connector fills a TIMESTAMP metadata column in UTC, whatever the session's zone is.
-    let mut read = BTreeSet::new();
-    if let Some(time) = scan.projection.get(watermark.column) {
-        inputs::collect_inputs(time, &mut read);
-    }
+    let read = inputs::read_by(scan.projection.get(watermark.column));
     let is_utc = read
         .iter()
         .filter_map(|index| scan.read.get(*index))

@@ -16,8 +16,8 @@ use crate::rel::inputs::input_ref;
 use crate::rel::join::{self, Sides};
 use crate::rel::python::aggregates_no_rows;
 use crate::rel::{
-    Aggregate, Frame, FrameBound, FrameUnits, JoinShape, Over, OverCall, Rank, RankEnd, Rel, RelOp,
-    RelRef, constant, expr_schema, walk,
+    Aggregate, Frame, FrameBound, FrameUnits, GroupAggregate, JoinShape, Over, OverCall, Rank,
+    RankEnd, Rel, RelOp, RelRef, constant, expr_schema, walk,
 };
 
 /// The relation with batch semantics.
@@ -27,9 +27,9 @@ pub(super) fn rewrite(context: &PlanContext<'_>, rel: &RelRef) -> Result<RelRef>
 
 pub(super) fn rewrite_one(context: &PlanContext<'_>, rel: RelRef) -> Result<RelRef> {
     match &rel.op {
-        RelOp::GroupAggregate {
-            keys, aggregates, ..
-        } if has_row_for_no_input(keys, aggregates) => one_row(context, &rel, aggregates),
+        RelOp::GroupAggregate(group) if has_row_for_no_input(group) => {
+            one_row(context, &rel, group)
+        }
         RelOp::Over(over) => Ok(Arc::new(Rel {
             op: RelOp::Over(Over {
                 batch: true,
@@ -43,8 +43,8 @@ pub(super) fn rewrite_one(context: &PlanContext<'_>, rel: RelRef) -> Result<RelR
     }
 }
 
-pub(super) fn has_row_for_no_input(keys: &[usize], aggregates: &[Aggregate]) -> bool {
-    keys.is_empty() && aggregates_no_rows(aggregates)
+pub(super) fn has_row_for_no_input(group: &GroupAggregate) -> bool {
+    group.keys.is_empty() && aggregates_no_rows(&group.aggregates)
 }
 
 /// Whether a streaming operator can compute a rank.
@@ -86,23 +86,22 @@ fn filtered_over(rel: &Rel, rank: &Rank) -> RelRef {
     };
     let in_range = input_ref(place).gt_eq(number(rank.start));
     let in_range = in_range.and(input_ref(place).lt_eq(end));
-    let projection = (0..rel.columns.len()).map(input_ref).collect();
-    Rel::calc(ranked, Some(in_range), projection, rel.columns.clone())
+    Rel::leading(ranked, Some(in_range), rel.columns.clone())
 }
 
 /// Of no rows the count is 0, a multiset is empty, and all else is NULL.
 pub(super) fn one_row(
     context: &PlanContext<'_>,
     result: &RelRef,
-    aggregates: &[Aggregate],
+    group: &GroupAggregate,
 ) -> Result<RelRef> {
     let always = constant::one_row();
     let width = always.columns.len();
     let (kind, shape) = (JoinKind::Left, JoinShape::Regular);
     let joined = join::build(kind, shape, always, result.clone(), Sides::default())?;
     let schema = expr_schema(&joined.columns)?;
-    let mut projection = Vec::with_capacity(aggregates.len());
-    for (place, aggregate) in aggregates.iter().enumerate() {
+    let mut projection = Vec::with_capacity(group.aggregates.len());
+    for (place, aggregate) in group.aggregates.iter().enumerate() {
         let value = input_ref(width + place);
         projection.push(match aggregate.function.as_str() {
             "COUNT" => {

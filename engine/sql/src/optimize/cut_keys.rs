@@ -4,6 +4,7 @@
 use datafusion_common::tree_node::{Transformed, TreeNode};
 use datafusion_expr::Expr;
 use weir_expr::cast::SIZED;
+use weir_expr::tree;
 
 use crate::rel::expr::text;
 use crate::rel::walk::{bottom_up, with_inputs};
@@ -12,7 +13,7 @@ use crate::rel::{Rel, RelOp, RelRef, keys};
 pub(super) fn check(rel: &RelRef) -> RelRef {
     bottom_up(rel, |rel| match &rel.op {
         // An aggregation finds no row by its key.
-        RelOp::GroupAggregate { input, .. } | RelOp::WindowAggregate { input, .. } => {
+        op if let Some((input, ..)) = op.as_aggregate() => {
             let unchecked = with_checks(input, false);
             unchecked.map_or(rel.clone(), |input| with_inputs(&rel, vec![input]))
         }
@@ -25,9 +26,7 @@ fn with_checks(rel: &Rel, is_checked: bool) -> Option<RelRef> {
     let RelOp::Calc(input, filter, projection) = &rel.op else {
         return None;
     };
-    let is_sized =
-        |node: &Expr| Ok(matches!(node, Expr::ScalarFunction(call) if call.name() == SIZED));
-    let has_sized = |expr: &Expr| expr.exists(is_sized).unwrap_or(false);
+    let has_sized = |expr: &Expr| tree::nodes(expr).any(|node| tree::is_call(node, SIZED));
     if !rel.updating || !projection.iter().any(has_sized) {
         return None;
     }

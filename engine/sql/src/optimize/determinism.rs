@@ -96,8 +96,7 @@ fn by_key(rel: &Rel) -> Option<RelRef> {
     }
     let strict = join.null_safe.iter().position(|is_safe| !is_safe)?;
     let has_partner = Some(input_ref(width + join.right_keys[strict]).is_not_null());
-    let all = (0..rel.columns.len()).map(input_ref).collect();
-    Some(Rel::calc(stored, has_partner, all, rel.columns.clone()))
+    Some(Rel::leading(stored, has_partner, rel.columns.clone()))
 }
 
 /// For an input without an upsert key: equal rows are counted, looked up once, and repeated.

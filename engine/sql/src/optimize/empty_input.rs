@@ -12,12 +12,9 @@ use crate::rel::{RelOp, RelRef, walk};
 /// Makes each such aggregation emit its row.
 pub(super) fn rewrite(context: &PlanContext<'_>, rel: &RelRef) -> Result<RelRef> {
     walk::try_bottom_up(rel, |rel| match &rel.op {
-        RelOp::GroupAggregate {
-            input,
-            keys,
-            aggregates,
-            ..
-        } if keys.is_empty() && is_empty(input) => batch::one_row(context, &rel, aggregates),
+        RelOp::GroupAggregate(group) if group.keys.is_empty() && is_empty(&group.input) => {
+            batch::one_row(context, &rel, group)
+        }
         _ => Ok(rel),
     })
 }

@@ -25,7 +25,7 @@ pub(super) fn protect_projections(rel: RelRef) -> RelRef {
 fn with_early_filter(rel: &Rel, conditions: &[Expr]) -> Option<RelRef> {
     let (input, filter, projection) = match &rel.op {
         RelOp::Calc(input, filter, projection) => (input, filter, projection),
-        RelOp::GroupAggregate { input, keys, .. } | RelOp::WindowAggregate { input, keys, .. } => {
+        op if let Some((input, keys, _)) = op.as_aggregate() => {
             // A condition on the keys drops whole groups.
             let on_keys = conditions
                 .iter()

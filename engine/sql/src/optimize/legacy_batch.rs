@@ -9,7 +9,7 @@ use super::batch::{has_row_for_no_input, one_row, rewrite_one};
 use crate::context::PlanContext;
 use crate::error::Result;
 use crate::rel::expr::{column, literal_expr};
-use crate::rel::{Rel, RelOp, RelRef, WindowSource, extended, walk};
+use crate::rel::{Rel, RelOp, RelRef, WindowAggregate, WindowSource, extended, walk};
 
 pub(super) fn rewrite(context: &PlanContext<'_>, rel: &RelRef) -> Result<RelRef> {
     let has_streaming_over = context.options.batch_plan == BatchPlan::StreamingOver;
@@ -21,15 +21,10 @@ pub(super) fn rewrite(context: &PlanContext<'_>, rel: &RelRef) -> Result<RelRef>
 
 /// A pandas function must see only complete groups. They become one window that ends with the input.
 fn with_complete_groups(context: &PlanContext<'_>, rel: &Rel) -> Result<Option<RelRef>> {
-    let RelOp::GroupAggregate {
-        input,
-        keys,
-        aggregates,
-        ..
-    } = &rel.op
-    else {
+    let RelOp::GroupAggregate(group) = &rel.op else {
         return Ok(None);
     };
+    let (input, aggregates) = (&group.input, &group.aggregates);
     if aggregates.iter().all(|call| call.python.is_none())
         || aggregates.iter().any(|call| call.function == PYTHON)
     {
@@ -41,19 +36,19 @@ fn with_complete_groups(context: &PlanContext<'_>, rel: &Rel) -> Result<Option<R
         (literal_expr(time), column(name, field))
     };
     let start = input.columns.len();
-    let op = RelOp::WindowAggregate {
+    let op = WindowAggregate {
         input: extended(input.clone(), vec![bound("$start", 0), bound("$end", 1)]),
         window: WindowSource::Attached {
             start,
             end: start + 1,
         },
-        keys: keys.clone(),
+        keys: group.keys.clone(),
         aggregates: aggregates.clone(),
         properties: Vec::new(),
     };
-    let complete = Rel::new(op, rel.columns.clone(), None);
-    if has_row_for_no_input(keys, aggregates) {
-        return one_row(context, &complete, aggregates).map(Some);
+    let complete = Rel::new(RelOp::WindowAggregate(op), rel.columns.clone(), None);
+    if has_row_for_no_input(group) {
+        return one_row(context, &complete, group).map(Some);
     }
     Ok(Some(complete))
 }

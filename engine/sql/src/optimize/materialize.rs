@@ -97,8 +97,7 @@ fn one_a_key(
         .collect();
     let others: Vec<usize> = others.filter(|at| !clocks.contains_key(at)).collect();
     let mut projection: Vec<Expr> = key.iter().map(|at| input_ref(*at)).collect();
-    let mut columns: Vec<Column> = key.iter().map(|at| rel.columns[*at].clone()).collect();
-    columns.iter_mut().for_each(|column| column.time = None);
+    let mut columns = Vec::from_iter(key.iter().map(|at| rel.columns[*at].without_time()));
     let mut aggregates = Vec::new();
     if !others.is_empty() {
         let row = scalar("ROW", others.iter().map(|at| input_ref(*at)).collect())?;
@@ -153,7 +152,6 @@ fn unpacked(
     for (at, expr) in clocks {
         projection[at] = expr;
     }
-    let mut columns = wanted.to_vec();
-    columns.iter_mut().for_each(|column| column.time = None);
+    let columns = wanted.iter().map(Column::without_time).collect();
     Ok(Rel::calc(grouped.clone(), None, projection, columns))
 }

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use datafusion_common::ScalarValue;
-use datafusion_common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
 use datafusion_expr::Expr;
 use weir_dataflow::types::LogicalType;
+use weir_expr::tree;
 
 use crate::error::Result;
 use crate::rel::expr::{FIELD_ACCESS, column, type_of};
@@ -16,23 +16,16 @@ use crate::rel::{Column, Rel, RelOp, RelRef, Scan, expr_schema, text};
 
 /// Where a projection stands on a scan, fields that it takes from ROW columns become columns of the scan.
 pub(super) fn flatten(rel: &RelRef) -> Result<RelRef> {
-    walk::try_bottom_up(rel, |rel| {
-        if let RelOp::Calc(input, filter, projection) = &rel.op
-            && let RelOp::Scan(scan) = &input.op
-        {
-            return flatten_calc(&rel, input, scan, filter.as_ref(), projection);
-        }
-        Ok(rel)
-    })
+    walk::try_bottom_up(rel, flatten_calc)
 }
 
-fn flatten_calc(
-    rel: &RelRef,
-    input: &RelRef,
-    scan: &Scan,
-    filter: Option<&Expr>,
-    projection: &[Expr],
-) -> Result<RelRef> {
+fn flatten_calc(rel: RelRef) -> Result<RelRef> {
+    let RelOp::Calc(input, filter, projection) = &rel.op else {
+        return Ok(rel);
+    };
+    let (RelOp::Scan(scan), filter) = (&input.op, filter.as_ref()) else {
+        return Ok(rel);
+    };
     let watermark = scan.watermark.as_ref();
     let readers = projection
         .iter()
@@ -48,7 +41,7 @@ fn flatten_calc(
     let mut places = BTreeMap::new();
     let mut columns = input.columns.clone();
     let mut scan = scan.clone();
-    for (base, path) in fields.paths() {
+    for (base, path) in fields.paths.into_values() {
         if fields.whole.contains(&base) {
             continue;
         }
@@ -92,19 +85,13 @@ struct FieldUses {
 
 impl FieldUses {
     fn collect(&mut self, expr: &Expr) {
-        let _ = expr.apply(|node| {
+        for node in tree::nodes_within(expr, |node| field_path(node).is_none()) {
             if let Some(index) = as_input_ref(node) {
                 self.whole.insert(index);
             } else if let Some((index, _)) = field_path(node) {
                 self.paths.insert(node.to_string(), (index, node.clone()));
-                return Ok(TreeNodeRecursion::Jump);
             }
-            Ok(TreeNodeRecursion::Continue)
-        });
-    }
-
-    fn paths(&self) -> Vec<(usize, Expr)> {
-        self.paths.values().cloned().collect()
+        }
     }
 }
 
@@ -125,15 +112,10 @@ fn field_path(expr: &Expr) -> Option<(usize, &str)> {
 }
 
 fn replace_paths(expr: &Expr, places: &BTreeMap<String, usize>) -> Expr {
-    let replaced = expr.clone().transform_down(|node| {
-        let place = field_path(&node).and_then(|_| places.get(&node.to_string()));
-        Ok(match place {
-            Some(place) => Transformed::new(input_ref(*place), true, TreeNodeRecursion::Jump),
-            None => Transformed::no(node),
-        })
-    });
-    // The closure never fails, so neither does the walk.
-    replaced.map_or_else(|_| expr.clone(), |replaced| replaced.data)
+    tree::replace(expr.clone(), |node| {
+        let place = field_path(node).and_then(|_| places.get(&node.to_string()))?;
+        Some(input_ref(*place))
+    })
 }
 
 /// Scans read only those fields of ROW columns that they use.

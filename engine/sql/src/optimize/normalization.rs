@@ -6,7 +6,7 @@ use weir_dataflow::placeholder;
 
 use super::merge;
 use crate::rel::guard::can_fail;
-use crate::rel::inputs::collect_inputs;
+use crate::rel::inputs::read_by;
 use crate::rel::sink::SinkPlan;
 use crate::rel::table::has_placeholders;
 use crate::rel::walk::{scans, with_inputs};
@@ -31,10 +31,7 @@ fn without(rel: &RelRef, required: &BTreeSet<usize>) -> Option<RelRef> {
         RelOp::Calc(input, filter, projection) => {
             let computed = projection.iter().enumerate();
             let computed = computed.filter(|(at, expr)| required.contains(at) || can_fail(expr));
-            let mut below = BTreeSet::new();
-            for expr in computed.map(|(_, expr)| expr).chain(filter) {
-                collect_inputs(expr, &mut below);
-            }
+            let below = read_by(computed.map(|(_, expr)| expr).chain(filter));
             Some(with_inputs(rel, vec![without(input, &below)?]))
         }
         RelOp::ChangelogNormalize(input, key, KeyedChanges::Events) => {

@@ -4,20 +4,16 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use datafusion_expr::Expr;
+use itertools::chain;
 
 use super::merge_with_input;
 use crate::budget;
-use crate::rel::inputs::{as_input_ref, collect_inputs, input_ref, replace_inputs};
-use crate::rel::join::Interval;
-use crate::rel::python::PythonOp;
+use crate::rel::inputs::{as_input_ref, input_ref, read_by, replace_inputs};
 use crate::rel::walk::{ByAddress, Rewritten};
 use crate::rel::{
-    Aggregate, ChangelogConversion, Join, JoinShape, MatchRecognize, MatchValue, Over, OverCall,
-    Rank, RankEnd, Rel, RelOp, RelRef, Scan, ScanWatermark, Sort, SortKey, Unnest, WindowSource,
-    is_updating,
+    Aggregate, History, Join, JoinShape, RankEnd, Rel, RelOp, RelRef, Scan, SortKey, WindowSource,
+    computed, is_updating,
 };
-
-type Needed = BTreeSet<usize>;
 
 /// Results so far, so that a shared relation is pruned once for each set of columns.
 #[derive(Default)]
@@ -26,38 +22,23 @@ struct Memo {
     merged: Rewritten,
 }
 
+type Needed = BTreeSet<usize>;
+
+/// The new position of each column, or `None` if it was removed. Columns keep their order.
+type Places = Vec<Option<usize>>;
+
 /// A relation that has lost columns, and where those that are left have gone.
 #[derive(Clone)]
 struct Pruned {
     rel: RelRef,
-    places: Vec<Option<usize>>,
+    places: Places,
 }
 
 impl Pruned {
-    fn all_at(&self, columns: &[usize]) -> Vec<usize> {
-        columns.iter().map(|column| self.at(*column)).collect()
-    }
-
-    fn order(&self, order: &[SortKey]) -> Vec<SortKey> {
-        let moved = |key: &SortKey| SortKey {
-            column: self.at(key.column),
-            ..*key
-        };
-        order.iter().map(moved).collect()
-    }
-
     /// The places of its columns, and of `more` columns behind them.
-    fn places_with(&self, more: usize) -> Vec<Option<usize>> {
+    fn places_with(&self, more: usize) -> Places {
         let added = (self.rel.columns.len()..).take(more).map(Some);
         self.places.iter().copied().chain(added).collect()
-    }
-    /// New place of a column that was asked for.
-    fn at(&self, index: usize) -> usize {
-        self.places[index].unwrap_or_default()
-    }
-
-    fn moved(&self, expr: &Expr) -> Expr {
-        replace_inputs(expr, |index| input_ref(self.at(index)))
     }
 }
 
@@ -68,16 +49,11 @@ pub(super) fn exactly(rel: &RelRef, columns: &[usize]) -> RelRef {
 
 fn prune_exactly(memo: &mut Memo, rel: &RelRef, columns: &[usize]) -> RelRef {
     let pruned = prune(memo, rel, &columns.iter().copied().collect());
-    let places: Vec<usize> = columns.iter().map(|index| pruned.at(*index)).collect();
-    if places.iter().copied().eq(0..pruned.rel.columns.len()) {
+    let place = |index: &usize| pruned.places[*index].unwrap_or_default();
+    if columns.iter().map(place).eq(0..pruned.rel.columns.len()) {
         return pruned.rel;
     }
-    let kept = places
-        .iter()
-        .map(|at| pruned.rel.columns[*at].clone())
-        .collect();
-    let projection = places.into_iter().map(input_ref).collect();
-    let projected = Rel::calc(pruned.rel, None, projection, kept);
+    let projected = Rel::select(pruned.rel, columns.iter().map(place));
     memo.merged.bottom_up(&projected, merge_with_input)
 }
 
@@ -99,83 +75,212 @@ fn prune(memo: &mut Memo, rel: &RelRef, needed: &Needed) -> Pruned {
 }
 
 fn prune_once(memo: &mut Memo, rel: &RelRef, needed: &Needed) -> Pruned {
-    match &rel.op {
-        RelOp::Scan(scan) => prune_scan(rel, scan, needed),
+    let (mut op, width) = (rel.op.clone(), rel.columns.len());
+    let all = || (0..width).map(Some).collect();
+    let places = match &mut op {
+        RelOp::Scan(scan) => prune_scan(scan, needed),
         RelOp::Calc(input, filter, projection) => {
-            prune_calc(memo, rel, input, filter.as_ref(), projection, needed)
+            let mut kept = needed.clone();
+            if kept.is_empty() && !projection.is_empty() {
+                kept.insert(0);
+            }
+            *projection = picked(projection, &kept);
+            let read = read_by(projection.iter().chain(&*filter));
+            let below = prune_input(memo, input, &read, []);
+            move_exprs(projection.iter_mut().chain(filter), &below.places);
+            places_of(width, &kept)
         }
         RelOp::WindowAssign { input, window } => {
-            let width = input.columns.len();
-            let mut below: Needed = needed.range(..width).copied().collect();
-            below.insert(window.time_column);
-            below.extend(&window.partition);
-            let input = prune(memo, input, &below);
-            let mut window = window.clone();
-            window.time_column = input.at(window.time_column);
-            window.partition = input.all_at(&window.partition);
-            let places = input.places_with(3);
-            let op = RelOp::WindowAssign {
-                input: input.rel,
-                window,
+            let read = chain([&mut window.time_column], &mut window.partition);
+            prune_input(memo, input, needed, read).places_with(3)
+        }
+        RelOp::WindowAggregate(aggregate) => {
+            let kept = keep_calls(
+                &mut aggregate.aggregates,
+                aggregate.keys.len(),
+                width,
+                needed,
+            );
+            let times = match &mut aggregate.window {
+                WindowSource::Assign(window) => vec![&mut window.time_column],
+                WindowSource::Attached { start, end } => vec![start, end],
             };
-            finish(rel, op, places)
+            let arguments = aggregate.aggregates.iter_mut().flat_map(inputs_of);
+            let read = chain!(&mut aggregate.keys, arguments, times);
+            prune_input(memo, &mut aggregate.input, &Needed::new(), read);
+            kept
         }
-        RelOp::WindowAggregate { .. } | RelOp::GroupAggregate { .. } => {
-            prune_aggregate(memo, rel, needed)
+        RelOp::GroupAggregate(group) => {
+            let (first, mut needed) = (group.keys.len(), needed.clone());
+            // A grouping without aggregates would have another changelog: one is kept.
+            if needed.range(first..).next().is_none() {
+                needed.insert(first);
+            }
+            let kept = keep_calls(&mut group.aggregates, first, width, &needed);
+            let arguments = group.aggregates.iter_mut().flat_map(inputs_of);
+            let read = Vec::from_iter(chain(&mut group.keys, arguments));
+            let counted = Needed::from_iter(read.is_empty().then_some(0));
+            prune_input(memo, &mut group.input, &counted, read);
+            kept
         }
-        RelOp::Join(join) => prune_join(memo, rel, join, needed),
-        RelOp::Unnest(unnest) => prune_unnest(memo, rel, unnest, needed),
-        RelOp::Python(python) => prune_python(memo, rel, python, needed),
-        RelOp::ChangelogNormalize(input, key, changes) => {
-            let below: Needed = needed.iter().chain(key).copied().collect();
-            let input = prune(memo, input, &below);
-            let places = input.places.clone();
-            let key = input.all_at(key);
-            let op = RelOp::ChangelogNormalize(input.rel, key, *changes);
-            finish(rel, op, places)
+        RelOp::Join(join) => prune_join(memo, join, width, needed),
+        // The element's columns all stay.
+        RelOp::Unnest(unnest) => {
+            let more = width - unnest.input.columns.len();
+            let needed = needed | &read_by(&unnest.condition);
+            let below = prune_input(memo, &mut unnest.input, &needed, [&mut unnest.collection]);
+            let places = below.places_with(more);
+            move_exprs(&mut unnest.condition, &places);
+            places
         }
-        RelOp::ChangelogConversion(conversion) => prune_conversion(memo, rel, conversion),
-        RelOp::Over(over) => prune_over(memo, rel, over, needed),
-        RelOp::Rank(rank) => prune_rank(memo, rel, rank, needed),
-        RelOp::MatchRecognize(matching) => prune_match(memo, rel, matching),
-        RelOp::Sort(sort) => prune_sort(memo, rel, sort, needed),
+        // The function's columns all stay.
+        RelOp::Python(python) => {
+            let more = width - python.input.columns.len();
+            let calls = python.calls.all_mut().iter_mut();
+            let read = calls.flat_map(|call| chain(&mut call.arguments, &mut call.condition));
+            prune_input(memo, &mut python.input, needed, read).places_with(more)
+        }
+        RelOp::ChangelogNormalize(input, key, _) => prune_input(memo, input, needed, key).places,
+        RelOp::ChangelogConversion(conversion) => {
+            let columns = Vec::from_iter(0..conversion.input.columns.len());
+            conversion.input = prune_exactly(memo, &conversion.input, &columns);
+            all()
+        }
+        RelOp::Over(over) => {
+            let first = over.input.columns.len();
+            let kept = Needed::from_iter(needed.range(first..).map(|column| column - first));
+            if kept.is_empty() {
+                let mut input = prune(memo, &over.input, needed);
+                input.places.resize(width, None);
+                return input;
+            }
+            over.calls = picked(&over.calls, &kept);
+            let arguments = over
+                .calls
+                .iter_mut()
+                .flat_map(|over| inputs_of(&mut over.call));
+            let read = chain!(&mut over.partition, columns_of(&mut over.order), arguments);
+            let below = prune_input(memo, &mut over.input, needed, read);
+            side_by_side(below, places_of(width - first, &kept))
+        }
+        RelOp::Rank(rank) => {
+            rank.with_rank &= needed.contains(&rank.input.columns.len());
+            let mut read = Vec::from_iter(chain(&mut rank.partition, columns_of(&mut rank.order)));
+            if let RankEnd::Column(column) = &mut rank.end {
+                read.push(column);
+            }
+            let below = prune_input(memo, &mut rank.input, needed, read);
+            let mut places = below.places_with(rank.with_rank.into());
+            places.resize(width, None);
+            places
+        }
+        // All measures stay: they cost little beside finding the matches.
+        RelOp::MatchRecognize(matching) => {
+            let order = columns_of(&mut matching.order);
+            let values = matching
+                .values
+                .iter_mut()
+                .flat_map(|value| &mut value.column);
+            let time = time_column(&mut matching.time, matching.processing_time);
+            let read = chain!(&mut matching.partition, order, values, time);
+            prune_input(memo, &mut matching.input, &Needed::new(), read);
+            all()
+        }
+        RelOp::Sort(sort) => {
+            let read = chain(columns_of(&mut sort.order), &mut sort.time);
+            prune_input(memo, &mut sort.input, needed, read).places
+        }
         RelOp::Union { inputs } => {
-            let kept: Vec<usize> = needed.iter().copied().collect();
-            let inputs = inputs
-                .iter()
-                .map(|input| prune_exactly(memo, input, &kept))
-                .collect();
-            let places = places_of(rel.columns.len(), needed);
-            finish(rel, RelOp::Union { inputs }, places)
+            let kept = Vec::from_iter(needed.iter().copied());
+            for input in inputs {
+                *input = prune_exactly(memo, input, &kept);
+            }
+            places_of(width, needed)
         }
+    };
+    finish(rel, op, places)
+}
+
+/// Prunes an operation's input to those of the `needed` columns that it has, and the columns that the operation reads. Updates the latter.
+fn prune_input<'a>(
+    memo: &mut Memo,
+    input: &mut RelRef,
+    needed: &Needed,
+    read: impl IntoIterator<Item = &'a mut usize>,
+) -> Pruned {
+    let read = Vec::from_iter(read);
+    let passed = needed.range(..input.columns.len()).copied();
+    let below = passed.chain(read.iter().map(|column| **column)).collect();
+    let pruned = prune(memo, input, &below);
+    for column in read {
+        *column = pruned.places[*column].unwrap_or_default();
+    }
+    *input = pruned.rel.clone();
+    pruned
+}
+
+fn inputs_of(call: &mut Aggregate) -> impl Iterator<Item = &mut usize> {
+    chain(&mut call.arguments, &mut call.filter)
+}
+
+fn columns_of(order: &mut [SortKey]) -> impl Iterator<Item = &mut usize> {
+    order.iter_mut().map(|key| &mut key.column)
+}
+
+/// The column to read for the time. With processing time there is none, and the position becomes 0.
+fn time_column(column: &mut usize, processing_time: bool) -> Option<&mut usize> {
+    if processing_time {
+        *column = 0;
+    }
+    (!processing_time).then_some(column)
+}
+
+fn move_exprs<'a>(exprs: impl IntoIterator<Item = &'a mut Expr>, places: &Places) {
+    for expr in exprs {
+        *expr = replace_inputs(expr, |index| input_ref(places[index].unwrap_or_default()));
     }
 }
 
+fn picked<T: Clone>(items: &[T], kept: &Needed) -> Vec<T> {
+    kept.iter().map(|index| items[*index].clone()).collect()
+}
+
+/// Removes the calls whose results are not needed, from an aggregation with `keys` keys and `width` columns.
+fn keep_calls(calls: &mut Vec<Aggregate>, keys: usize, width: usize, needed: &Needed) -> Places {
+    let results = keys..keys + calls.len();
+    let kept = Needed::from_iter(needed.range(results.clone()).map(|column| column - keys));
+    *calls = picked(calls, &kept);
+    let columns = (0..width).filter(|column| !results.contains(column) || needed.contains(column));
+    places_of(width, &columns.collect())
+}
+
+/// The places of the columns of `left`, and then of those in `right`.
+fn side_by_side(left: Pruned, right: Places) -> Places {
+    let first = left.rel.columns.len();
+    let right = right.into_iter().map(|place| Some(first + place?));
+    left.places.into_iter().chain(right).collect()
+}
+
 /// Columns in `kept` move together.
-fn places_of(width: usize, kept: &Needed) -> Vec<Option<usize>> {
-    let mut next = 0;
-    (0..width)
-        .map(|index| {
-            kept.contains(&index).then(|| {
-                next += 1;
-                next - 1
-            })
-        })
-        .collect()
+fn places_of(width: usize, kept: &Needed) -> Places {
+    let mut places = vec![None; width];
+    for (place, index) in kept.range(..width).enumerate() {
+        places[*index] = Some(place);
+    }
+    places
 }
 
 /// The relation with another operation whose columns are those that `places` keeps.
-fn finish(rel: &Rel, op: RelOp, places: Vec<Option<usize>>) -> Pruned {
-    let mut kept: Vec<_> = places
+fn finish(rel: &Rel, op: RelOp, places: Places) -> Pruned {
+    let kept = rel
+        .columns
         .iter()
-        .zip(&rel.columns)
-        .filter_map(|(place, column)| place.map(|place| (place, column.clone())))
-        .collect();
-    kept.sort_by_key(|(place, _)| *place);
+        .zip(&places)
+        .filter(|(_, place)| place.is_some());
     let rel = Arc::new(Rel {
         updating: is_updating(&op, rel.updating),
         op,
-        columns: kept.into_iter().map(|(_, column)| column).collect(),
+        columns: kept.map(|(column, _)| column.clone()).collect(),
         window: rel
             .window
             .map(|window| window.moved(|column| places[column])),
@@ -183,57 +288,33 @@ fn finish(rel: &Rel, op: RelOp, places: Vec<Option<usize>>) -> Pruned {
     Pruned { rel, places }
 }
 
-fn prune_scan(rel: &Rel, scan: &Scan, needed: &Needed) -> Pruned {
-    let mut kept = needed.clone();
-    if let Some(filter) = &scan.filter {
-        collect_inputs(filter, &mut kept);
-    }
-    if let Some(watermark) = &scan.watermark {
-        kept.insert(watermark.column);
-        collect_inputs(&watermark.expr, &mut kept);
-    }
+fn prune_scan(scan: &mut Scan, needed: &Needed) -> Places {
+    let mut kept = needed | &read_by(&scan.filter);
+    kept.extend(scan.watermark.iter().flat_map(computed::inputs_of));
     if kept.is_empty() {
         // Rows without columns have no number.
         kept.insert(cheapest(scan));
     }
-    let places = places_of(rel.columns.len(), &kept);
-    let moved =
-        |expr: &Expr| replace_inputs(expr, |index| input_ref(places[index].unwrap_or_default()));
-    let mut read = Needed::new();
-    for index in &kept {
-        collect_inputs(&scan.projection[*index], &mut read);
+    let places = places_of(scan.projection.len(), &kept);
+    scan.projection = picked(&scan.projection, &kept);
+    move_exprs(&mut scan.filter, &places);
+    if let Some(watermark) = &mut scan.watermark {
+        watermark.column = places[watermark.column].unwrap_or_default();
+        move_exprs([&mut watermark.expr], &places);
     }
-    if let Some(time) = scan
-        .history
-        .as_ref()
-        .and_then(|history| history.time.as_ref())
+    let mut read = read_by(&scan.projection);
+    if let Some(History {
+        time: Some(time), ..
+    }) = scan.history.as_deref()
     {
         read.extend(scan.read.iter().position(|read| read.0.name == *time));
     }
     if read.is_empty() && !scan.read.is_empty() {
         read.insert(0);
     }
-    let read_places = places_of(scan.read.len(), &read);
-    let projection = kept.iter().map(|index| {
-        replace_inputs(&scan.projection[*index], |index| {
-            input_ref(read_places[index].unwrap_or_default())
-        })
-    });
-    let pruned = Scan {
-        table: scan.table.clone(),
-        read: read.iter().map(|index| scan.read[*index].clone()).collect(),
-        projection: projection.collect(),
-        filter: scan.filter.as_ref().map(moved),
-        watermark: scan.watermark.as_ref().map(|watermark| ScanWatermark {
-            column: places[watermark.column].unwrap_or_default(),
-            expr: moved(&watermark.expr),
-        }),
-        bounded: scan.bounded,
-        looked_up: scan.looked_up,
-        history: scan.history.clone(),
-        jar: scan.jar.clone(),
-    };
-    finish(rel, RelOp::Scan(pruned), places)
+    move_exprs(&mut scan.projection, &places_of(scan.read.len(), &read));
+    scan.read = picked(&scan.read, &read);
+    places
 }
 
 /// A column of a scan that no query needs, for its rows to be counted.
@@ -245,356 +326,27 @@ fn cheapest(scan: &Scan) -> usize {
     scan.projection.iter().position(fixed_size).unwrap_or(0)
 }
 
-fn prune_calc(
-    memo: &mut Memo,
-    rel: &Rel,
-    input: &RelRef,
-    filter: Option<&Expr>,
-    projection: &[Expr],
-    needed: &Needed,
-) -> Pruned {
-    let mut kept = needed.clone();
-    if kept.is_empty() && !projection.is_empty() {
-        kept.insert(0);
-    }
-    let mut below = Needed::new();
-    for expr in kept.iter().map(|index| &projection[*index]).chain(filter) {
-        collect_inputs(expr, &mut below);
-    }
-    let input = prune(memo, input, &below);
-    let projection = kept.iter().map(|index| input.moved(&projection[*index]));
-    let op = RelOp::Calc(
-        input.rel.clone(),
-        filter.map(|filter| input.moved(filter)),
-        projection.collect(),
-    );
-    finish(rel, op, places_of(rel.columns.len(), &kept))
-}
-
-fn prune_aggregate(memo: &mut Memo, rel: &Rel, needed: &Needed) -> Pruned {
-    let Some((input, keys, aggregates)) = rel.op.as_aggregate() else {
-        let places = (0..rel.columns.len()).map(Some).collect();
-        return finish(rel, rel.op.clone(), places);
-    };
-    let (first_call, number_of_calls) = (keys.len(), aggregates.len());
-    let mut kept: Vec<usize> = (0..aggregates.len())
-        .filter(|call| needed.contains(&(first_call + call)))
-        .collect();
-    // A grouping without aggregates would have another changelog: one is kept.
-    if kept.is_empty() && !aggregates.is_empty() && matches!(rel.op, RelOp::GroupAggregate { .. }) {
-        kept.push(0);
-    }
-    let mut below: Needed = keys.iter().copied().collect();
-    for call in &kept {
-        below.extend(aggregates[*call].inputs());
-    }
-    match &rel.op {
-        RelOp::WindowAggregate { window, .. } => below.extend(window_reads(window)),
-        _ if below.is_empty() => below.extend([0]),
-        _ => {}
-    }
-    let input = prune(memo, input, &below);
-    let calls = kept.iter().map(|at| moved_call(&aggregates[*at], &input));
-    let aggregates = calls.collect();
-    let keys = keys.iter().map(|key| input.at(*key)).collect();
-    let is_kept = |index: &usize| match index.checked_sub(first_call) {
-        Some(call) if call < number_of_calls => kept.binary_search(&call).is_ok(),
-        _ => true,
-    };
-    let columns: Needed = (0..rel.columns.len()).filter(is_kept).collect();
-    let op = match &rel.op {
-        RelOp::WindowAggregate {
-            window, properties, ..
-        } => RelOp::WindowAggregate {
-            window: moved_window(window, &input),
-            properties: properties.clone(),
-            input: input.rel,
-            keys,
-            aggregates,
-        },
-        RelOp::GroupAggregate {
-            state_ttl_ms,
-            empty_sets,
-            ..
-        } => RelOp::GroupAggregate {
-            state_ttl_ms: *state_ttl_ms,
-            empty_sets: empty_sets.clone(),
-            input: input.rel,
-            keys,
-            aggregates,
-        },
-        other => other.clone(),
-    };
-    finish(rel, op, places_of(rel.columns.len(), &columns))
-}
-
-fn window_reads(window: &WindowSource) -> Vec<usize> {
-    match window {
-        WindowSource::Assign(window) => vec![window.time_column],
-        WindowSource::Attached { start, end } => vec![*start, *end],
-    }
-}
-
-fn moved_window(window: &WindowSource, input: &Pruned) -> WindowSource {
-    match window {
-        WindowSource::Assign(window) => {
-            let mut window = window.clone();
-            window.time_column = input.at(window.time_column);
-            WindowSource::Assign(window)
-        }
-        WindowSource::Attached { start, end } => WindowSource::Attached {
-            start: input.at(*start),
-            end: input.at(*end),
-        },
-    }
-}
-
-fn moved_call(call: &Aggregate, input: &Pruned) -> Aggregate {
-    Aggregate {
-        function: call.function.clone(),
-        arguments: input.all_at(&call.arguments),
-        distinct: call.distinct,
-        python: call.python.clone(),
-        filter: call.filter.map(|index| input.at(index)),
-    }
-}
-
-fn prune_over(memo: &mut Memo, rel: &Rel, over: &Over, needed: &Needed) -> Pruned {
-    let width = over.input.columns.len();
-    let mut below: Needed = needed.range(..width).copied().collect();
-    let kept: Vec<usize> = (0..over.calls.len())
-        .filter(|call| needed.contains(&(width + call)))
-        .collect();
-    if kept.is_empty() {
-        let mut input = prune(memo, &over.input, &below);
-        input.places.resize(rel.columns.len(), None);
-        return input;
-    }
-    below.extend(&over.partition);
-    below.extend(over.order.iter().map(|key| key.column));
-    for call in &kept {
-        below.extend(over.calls[*call].call.inputs());
-    }
-    let input = prune(memo, &over.input, &below);
-    let mut places = input.places.clone();
-    places.resize(rel.columns.len(), None);
-    for (place, call) in kept.iter().enumerate() {
-        places[width + call] = Some(input.rel.columns.len() + place);
-    }
-    let calls = kept.iter().map(|call| OverCall {
-        call: moved_call(&over.calls[*call].call, &input),
-        offset: over.calls[*call].offset,
-    });
-    let op = RelOp::Over(Over {
-        partition: input.all_at(&over.partition),
-        order: input.order(&over.order),
-        frame: over.frame,
-        batch: over.batch,
-        calls: calls.collect(),
-        place: over.place,
-        input: input.rel,
-    });
-    finish(rel, op, places)
-}
-
-/// The element's columns all stay.
-fn prune_unnest(memo: &mut Memo, rel: &Rel, unnest: &Unnest, needed: &Needed) -> Pruned {
-    let width = unnest.input.columns.len();
-    let mut below: Needed = needed.range(..width).copied().collect();
-    below.insert(unnest.collection);
-    if let Some(condition) = &unnest.condition {
-        collect_inputs(condition, &mut below);
-        below.retain(|index| *index < width);
-    }
-    let input = prune(memo, &unnest.input, &below);
-    let now = input.rel.columns.len();
-    let places = input.places_with(rel.columns.len() - width);
-    let moved = |index: usize| match index.checked_sub(width) {
-        Some(offset) => input_ref(now + offset),
-        None => input_ref(input.at(index)),
-    };
-    let condition = unnest.condition.as_ref();
-    let op = RelOp::Unnest(Unnest {
-        condition: condition.map(|condition| replace_inputs(condition, moved)),
-        collection: input.at(unnest.collection),
-        outer: unnest.outer,
-        with_ordinality: unnest.with_ordinality,
-        input: input.rel,
-    });
-    finish(rel, op, places)
-}
-
-/// The function's columns all stay.
-fn prune_python(memo: &mut Memo, rel: &Rel, python: &PythonOp, needed: &Needed) -> Pruned {
-    let width = python.input.columns.len();
-    let mut below: Needed = needed.range(..width).copied().collect();
-    for call in python.calls.all() {
-        below.extend(call.arguments.iter().chain(&call.condition));
-    }
-    let input = prune(memo, &python.input, &below);
-    let places = input.places_with(rel.columns.len() - width);
-    let op = RelOp::Python(PythonOp {
-        calls: python.calls.moved(|index| input.at(index)),
-        input: input.rel,
-    });
-    finish(rel, op, places)
-}
-
-/// All columns stay.
-fn prune_conversion(memo: &mut Memo, rel: &Rel, conversion: &ChangelogConversion) -> Pruned {
-    let all: Vec<usize> = (0..conversion.input.columns.len()).collect();
-    let op = RelOp::ChangelogConversion(ChangelogConversion {
-        input: prune_exactly(memo, &conversion.input, &all),
-        ..conversion.clone()
-    });
-    finish(rel, op, (0..rel.columns.len()).map(Some).collect())
-}
-
-/// What a join reads of its left and right columns besides keys and condition.
-fn shape_reads(shape: &JoinShape) -> (Vec<usize>, Vec<usize>) {
-    match shape {
+fn prune_join(memo: &mut Memo, join: &mut Join, width: usize, needed: &Needed) -> Places {
+    let (needed, first) = (needed | &read_by(&join.condition), join.left.columns.len());
+    let of_right = needed.range(first..).map(|index| index - first).collect();
+    let (left_times, right_times) = match &mut join.shape {
         JoinShape::Regular | JoinShape::Current(_) | JoinShape::Lookup(_) => Default::default(),
-        JoinShape::Temporal { left, right, .. } => (vec![*left], vec![*right]),
-        JoinShape::Window { left, right } => (vec![left.0, left.1], vec![right.0, right.1]),
-        JoinShape::Interval(interval) if interval.processing_time => (Vec::new(), Vec::new()),
-        JoinShape::Interval(interval) => (vec![interval.left], vec![interval.right]),
-    }
-}
-
-fn moved_shape(shape: &JoinShape, left: &Pruned, right: &Pruned) -> JoinShape {
-    match shape {
-        JoinShape::Regular | JoinShape::Current(_) | JoinShape::Lookup(_) => shape.clone(),
-        JoinShape::Temporal {
-            left: l,
-            right: r,
-            newest_only,
-        } => JoinShape::Temporal {
-            left: left.at(*l),
-            right: right.at(*r),
-            newest_only: *newest_only,
-        },
-        JoinShape::Window { left: l, right: r } => JoinShape::Window {
-            left: (left.at(l.0), left.at(l.1)),
-            right: (right.at(r.0), right.at(r.1)),
-        },
-        JoinShape::Interval(interval) if interval.processing_time => {
-            let (left, right) = (0, 0);
-            JoinShape::Interval(Interval {
-                left,
-                right,
-                ..*interval
-            })
-        }
-        JoinShape::Interval(interval) => JoinShape::Interval(Interval {
-            left: left.at(interval.left),
-            right: right.at(interval.right),
-            ..*interval
-        }),
-    }
-}
-
-fn prune_rank(memo: &mut Memo, rel: &Rel, rank: &Rank, needed: &Needed) -> Pruned {
-    let width = rank.input.columns.len();
-    let mut below: Needed = needed.range(..width).copied().collect();
-    below.extend(&rank.partition);
-    below.extend(rank.order.iter().map(|key| key.column));
-    if let RankEnd::Column(column) = rank.end {
-        below.insert(column);
-    }
-    let input = prune(memo, &rank.input, &below);
-    let with_rank = rank.with_rank && needed.contains(&width);
-    let mut places = input.places.clone();
-    if rank.with_rank {
-        places.push(with_rank.then_some(input.rel.columns.len()));
-    }
-    let op = RelOp::Rank(Rank {
-        partition: input.all_at(&rank.partition),
-        order: input.order(&rank.order),
-        end: match rank.end {
-            RankEnd::Column(column) => RankEnd::Column(input.at(column)),
-            constant => constant,
-        },
-        with_rank,
-        input: input.rel,
-        ..rank.clone()
-    });
-    finish(rel, op, places)
-}
-
-/// All measures stay: they cost little beside finding the matches.
-fn prune_match(memo: &mut Memo, rel: &Rel, matching: &MatchRecognize) -> Pruned {
-    let mut below: Needed = matching.partition.iter().copied().collect();
-    below.extend(matching.order.iter().map(|key| key.column));
-    below.extend(matching.values.iter().filter_map(|value| value.column));
-    if !matching.processing_time {
-        below.insert(matching.time);
-    }
-    let input = prune(memo, &matching.input, &below);
-    let values = matching.values.iter().map(|value| MatchValue {
-        column: value.column.map(|column| input.at(column)),
-        ..value.clone()
-    });
-    let op = RelOp::MatchRecognize(MatchRecognize {
-        partition: input.all_at(&matching.partition),
-        time: match matching.processing_time {
-            true => 0,
-            false => input.at(matching.time),
-        },
-        order: input.order(&matching.order),
-        values: values.collect(),
-        input: input.rel,
-        ..matching.clone()
-    });
-    finish(rel, op, (0..rel.columns.len()).map(Some).collect())
-}
-
-fn prune_sort(memo: &mut Memo, rel: &Rel, sort: &Sort, needed: &Needed) -> Pruned {
-    let mut below = needed.clone();
-    below.extend(sort.order.iter().map(|key| key.column));
-    let input = prune(memo, &sort.input, &below);
-    let places = input.places.clone();
-    let op = RelOp::Sort(Sort {
-        order: input.order(&sort.order),
-        time: sort.time.map(|time| input.at(time)),
-        input: input.rel,
-    });
-    finish(rel, op, places)
-}
-
-fn prune_join(memo: &mut Memo, rel: &Rel, join: &Join, needed: &Needed) -> Pruned {
-    let width = join.left.columns.len();
-    let mut both = needed.clone();
-    if let Some(condition) = &join.condition {
-        collect_inputs(condition, &mut both);
-    }
-    let mut left: Needed = both.range(..width).copied().collect();
-    left.extend(&join.left_keys);
-    let mut right: Needed = both.range(width..).map(|index| index - width).collect();
-    right.extend(&join.right_keys);
-    let (left_also, right_also) = shape_reads(&join.shape);
-    left.extend(left_also);
-    right.extend(right_also);
-    let left = prune(memo, &join.left, &left);
-    let right = prune(memo, &join.right, &right);
-    let now = left.rel.columns.len();
-    let mut places = left.places.clone();
-    places.extend(right.places.iter().map(|&place| Some(place? + now)));
-    let condition = join.condition.as_ref().map(|condition| {
-        replace_inputs(condition, |index| {
-            input_ref(places[index].unwrap_or_default())
-        })
-    });
-    places.truncate(rel.columns.len());
-    let op = RelOp::Join(Join {
-        kind: join.kind,
-        left_keys: join.left_keys.iter().map(|key| left.at(*key)).collect(),
-        right_keys: join.right_keys.iter().map(|key| right.at(*key)).collect(),
-        shape: moved_shape(&join.shape, &left, &right),
-        null_safe: join.null_safe.clone(),
-        condition,
-        state_ttl_ms: join.state_ttl_ms,
-        left: left.rel,
-        right: right.rel,
-    });
-    finish(rel, op, places)
+        JoinShape::Temporal { left, right, .. } => (vec![left], vec![right]),
+        JoinShape::Window { left, right } => (
+            vec![&mut left.0, &mut left.1],
+            vec![&mut right.0, &mut right.1],
+        ),
+        JoinShape::Interval(bounds) => (
+            Vec::from_iter(time_column(&mut bounds.left, bounds.processing_time)),
+            Vec::from_iter(time_column(&mut bounds.right, bounds.processing_time)),
+        ),
+    };
+    let read = chain(&mut join.left_keys, left_times);
+    let left = prune_input(memo, &mut join.left, &needed, read);
+    let read = chain(&mut join.right_keys, right_times);
+    let right = prune_input(memo, &mut join.right, &of_right, read);
+    let mut places = side_by_side(left, right.places);
+    move_exprs(&mut join.condition, &places);
+    places.truncate(width);
+    places
 }

@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 
 use datafusion_common::DFSchema;
-use datafusion_common::tree_node::TreeNode;
 use datafusion_expr::{BinaryExpr, Expr, Operator};
+use weir_expr::tree;
 use weir_proto::v1::{JoinKind, WindowKind};
 
 use crate::budget;
@@ -106,8 +106,8 @@ impl PushDown {
                 with_inputs(rel, inputs.collect())
             }
             RelOp::Join(join) => self.through_join(rel, join, conditions),
-            RelOp::WindowAggregate { .. }
-            | RelOp::GroupAggregate { .. }
+            RelOp::WindowAggregate(_)
+            | RelOp::GroupAggregate(_)
             | RelOp::MatchRecognize(_)
             | RelOp::ChangelogConversion(_) => {
                 let inputs = rel.inputs().into_iter();
@@ -247,13 +247,13 @@ fn is_always_true(condition: &Expr) -> bool {
 
 /// Unlike a clock function, a random function has an independent value for each row.
 fn is_random(condition: &Expr) -> bool {
-    let found = condition.exists(|node| {
+    tree::nodes(condition).any(|node| {
         let python = python::as_call(node).map(|(callee, _)| &callee.function.function);
-        Ok(python.is_some_and(|function| function.non_deterministic)
-            || matches!(node, Expr::ScalarFunction(call)
-                if matches!(call.func.name(), "RAND" | "RAND_INTEGER" | "UUID")))
-    });
-    found.unwrap_or(true)
+        python.is_some_and(|function| function.non_deterministic)
+            || ["RAND", "RAND_INTEGER", "UUID"]
+                .iter()
+                .any(|name| tree::is_call(node, name))
+    })
 }
 
 /// The join type that gives the same rows, if a condition on the result drops the rows that were padded with NULL.

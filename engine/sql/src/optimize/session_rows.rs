@@ -9,8 +9,8 @@ use crate::rel::expr::{column, scalar, type_of};
 use crate::rel::inputs::input_ref;
 use crate::rel::walk::with_inputs;
 use crate::rel::{
-    Aggregate, Column, Rel, RelOp, RelRef, Unnest, Window, WindowColumns, WindowProperty,
-    WindowSource, aggregate, expr_schema,
+    Aggregate, Column, Rel, RelOp, RelRef, Unnest, Window, WindowAggregate, WindowColumns,
+    WindowProperty, WindowSource, aggregate, expr_schema,
 };
 
 /// Bounds of a window as columns behind a row: start, end, time.
@@ -44,9 +44,8 @@ fn given_out(assigned: &Rel, input: &RelRef, window: &Window) -> Result<RelRef> 
     let collected = collected(assigned, input, window)?;
     let rows = window.partition.len();
     let elements = input.columns.iter().map(|of_input| {
-        let mut element = of_input.clone();
+        let mut element = of_input.without_time();
         element.field.nullable = true;
-        element.time = None;
         element
     });
     let columns: Vec<Column> = collected.columns.iter().cloned().chain(elements).collect();
@@ -70,11 +69,7 @@ fn collected(assigned: &Rel, input: &RelRef, window: &Window) -> Result<RelRef> 
     let partition = window.partition.iter().copied();
     let mut projection: Vec<Expr> = partition.clone().map(input_ref).collect();
     projection.extend([row, input_ref(window.time_column)]);
-    let key_columns = partition.map(|at| Column {
-        time: None,
-        ..input.columns[at].clone()
-    });
-    let mut columns: Vec<Column> = key_columns.collect();
+    let mut columns = Vec::from_iter(partition.map(|at| input.columns[at].without_time()));
     let mut before = columns.clone();
     before.extend([
         column("$row", row_field),
@@ -89,7 +84,7 @@ fn collected(assigned: &Rel, input: &RelRef, window: &Window) -> Result<RelRef> 
         row_time: None,
         ..window
     });
-    let op = RelOp::WindowAggregate {
+    let op = WindowAggregate {
         input: Rel::calc(input.clone(), None, projection, before),
         window: WindowSource::Assign(Window {
             time_column: keys + 1,
@@ -100,5 +95,5 @@ fn collected(assigned: &Rel, input: &RelRef, window: &Window) -> Result<RelRef> 
         aggregates: vec![Aggregate::plain("ARRAY_AGG", vec![keys])],
         properties: PROPERTIES.to_vec(),
     };
-    Ok(Rel::new(op, columns, bounds))
+    Ok(Rel::new(RelOp::WindowAggregate(op), columns, bounds))
 }

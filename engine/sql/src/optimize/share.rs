@@ -1,6 +1,6 @@
 //! A table that several parts of a job read is read once: its scans become one that delivers what all of them need.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use datafusion_expr::Expr;
@@ -98,9 +98,7 @@ fn add_columns(into: &mut Scan, columns: &mut Vec<Column>, scan: &Scan, rel: &Re
     for (expr, column) in scan.projection.iter().zip(&rel.columns) {
         let known = known_columns.get(&column.name).copied();
         places.push(known.unwrap_or_else(|| {
-            let mut used = BTreeSet::new();
-            inputs::collect_inputs(expr, &mut used);
-            for index in used {
+            for index in inputs::read_by([expr]) {
                 if read[index] == usize::MAX {
                     into.read.push(scan.read[index].clone());
                     read[index] = into.read.len() - 1;

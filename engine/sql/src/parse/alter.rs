@@ -1,15 +1,13 @@
 //! ALTER TABLE and ALTER VIEW: what follows these words.
 
-use sqlparser::parser::{Parser, ParserError};
+use sqlparser::parser::Parser;
 use sqlparser::tokenizer::Token;
 
+use super::create_table;
 use super::script::Source;
-use super::words::{self, accept, is_word_at};
-use super::{create_table, errors};
+use super::words::{self, Parsed, accept};
 use crate::error::SqlError;
 use crate::statement::{AlterTable, AlterView, ColumnPlace, CreateTable, TableChange};
-
-type Parsed<T> = Result<T, ParserError>;
 
 /// ALTER TABLE [IF EXISTS] t ...
 pub(crate) fn table(parser: &mut Parser, source: &Source<'_>) -> Parsed<AlterTable> {
@@ -27,8 +25,7 @@ pub(crate) fn table(parser: &mut Parser, source: &Source<'_>) -> Parsed<AlterTab
         ("COMPACT", "ALTER TABLE ... COMPACT"),
     ] {
         if words::are_words(parser, &unbuilt.split(' ').collect::<Vec<_>>()) {
-            let place = parser.peek_token_ref().span.start;
-            return errors::refuse(SqlError::unsupported(what).at_location(place));
+            return words::refuse(parser, SqlError::unsupported(what));
         }
     }
     Ok(AlterTable {
@@ -137,10 +134,9 @@ pub(crate) fn view(parser: &mut Parser, source: &Source<'_>) -> Parsed<AlterView
             query: None,
         });
     }
-    if !is_word_at(parser, 0, "AS") {
-        return parser.expected("RENAME TO or AS", parser.peek_token());
+    if !accept(parser, "AS") {
+        return words::expected(parser, "RENAME TO or AS");
     }
-    words::expect(parser, "AS")?;
     let start = parser.peek_token_ref().span.start;
     let query = parser.parse_query()?;
     let text = source.definition(start, parser.peek_token_ref().span.start);

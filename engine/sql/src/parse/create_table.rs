@@ -3,19 +3,17 @@
 use std::collections::BTreeMap;
 
 use sqlparser::ast::{Ident, ObjectName};
-use sqlparser::parser::{Parser, ParserError};
+use sqlparser::parser::Parser;
 use sqlparser::tokenizer::Token;
 
 use super::script::Source;
-use super::words::{self, accept, are_words, is_word_at};
+use super::words::{self, Parsed, accept, are_words, is_word_at};
 use super::{errors, reserved, types};
 use crate::error::SqlError;
 use crate::statement::{
-    AsQuery, ColumnDefinition, ColumnDefinitionKind, CreateTable, Distribution, Expression,
-    LikeClause, LikeFeature, LikeRule, LikeStrategy, Replace, WatermarkDefinition,
+    AsQuery, ColumnDefinition, ColumnKind, CreateTable, Distribution, Expression, LikeClause,
+    LikeFeature, LikeStrategy, Replace, WatermarkDefinition,
 };
-
-type Parsed<T> = Result<T, ParserError>;
 
 /// A table without anything.
 pub(crate) fn empty() -> CreateTable {
@@ -141,8 +139,7 @@ pub(crate) fn comment(parser: &mut Parser) -> Parsed<Option<String>> {
 }
 
 fn unsupported<T>(parser: &Parser, what: &str) -> Parsed<T> {
-    let place = parser.peek_token_ref().span.start;
-    errors::refuse(SqlError::unsupported(what).at_location(place))
+    words::refuse(parser, SqlError::unsupported(what))
 }
 
 /// A column, a watermark or a constraint.
@@ -151,11 +148,9 @@ pub(crate) fn element(
     source: &Source<'_>,
     table: &mut CreateTable,
 ) -> Parsed<()> {
-    let place = parser.peek_token_ref().span.start;
     if are_words(parser, &["WATERMARK", "FOR"]) {
         if table.watermark.is_some() {
-            let error = SqlError::new("a table can have only one WATERMARK");
-            return errors::refuse(error.at_location(place));
+            return words::refuse(parser, SqlError::new("a table can have only one WATERMARK"));
         }
         table.watermark = Some(watermark(parser, source)?);
         return Ok(());
@@ -172,7 +167,16 @@ pub(crate) fn element(
     if is_word_at(parser, 0, "UNIQUE") && parser.peek_nth_token_ref(1).token == Token::LParen {
         return unsupported(parser, "UNIQUE");
     }
-    column(parser, source, table)
+    let name = words::identifier(parser)?;
+    reserved::check(&name).map_err(errors::into_parser)?;
+    let kind = column_kind(parser, source, table, &name)?;
+    let comment = comment(parser)?;
+    table.columns.push(ColumnDefinition {
+        name,
+        kind,
+        comment,
+    });
+    Ok(())
 }
 
 fn watermark(parser: &mut Parser, source: &Source<'_>) -> Parsed<WatermarkDefinition> {
@@ -214,31 +218,31 @@ fn not_enforced(parser: &mut Parser) -> Parsed<()> {
     if accept(parser, "NOT ENFORCED") {
         return Ok(());
     }
-    let place = parser.peek_token_ref().span.start;
     let error = SqlError::refusing("enforced PRIMARY KEY constraints are not supported")
         .hint("use PRIMARY KEY (...) NOT ENFORCED");
-    errors::refuse(error.at_location(place))
+    words::refuse(parser, error)
 }
 
-fn column(parser: &mut Parser, source: &Source<'_>, table: &mut CreateTable) -> Parsed<()> {
-    let name = words::identifier(parser)?;
-    reserved::check(&name).map_err(errors::into_parser)?;
+fn column_kind(
+    parser: &mut Parser,
+    source: &Source<'_>,
+    table: &mut CreateTable,
+    name: &Ident,
+) -> Parsed<ColumnKind> {
     if accept(parser, "AS") {
-        let kind = ColumnDefinitionKind::Computed(Box::new(expression(parser, source)?));
-        return push_column(parser, table, name, kind);
+        return Ok(ColumnKind::Computed(Box::new(expression(parser, source)?)));
     }
     let field = types::parse_type(parser)?;
     if accept(parser, "METADATA") {
         let from = accept(parser, "FROM")
             .then(|| words::string(parser, "a metadata key in single quotes"))
             .transpose()?;
-        let is_virtual = accept(parser, "VIRTUAL");
-        let kind = ColumnDefinitionKind::Metadata {
+        return Ok(ColumnKind::Metadata {
             field,
-            from,
-            is_virtual,
-        };
-        return push_column(parser, table, name, kind);
+            is_aliased: from.is_some(),
+            key: from.unwrap_or_else(|| name.value.clone()),
+            is_virtual: accept(parser, "VIRTUAL"),
+        });
     }
     if accept(parser, "CONSTRAINT") {
         table.key_name = Some(words::identifier(parser)?.value);
@@ -252,22 +256,7 @@ fn column(parser: &mut Parser, source: &Source<'_>, table: &mut CreateTable) -> 
             return unsupported(parser, &format!("{refused} on a column"));
         }
     }
-    push_column(parser, table, name, ColumnDefinitionKind::Physical(field))
-}
-
-fn push_column(
-    parser: &mut Parser,
-    table: &mut CreateTable,
-    name: Ident,
-    kind: ColumnDefinitionKind,
-) -> Parsed<()> {
-    let comment = comment(parser)?;
-    table.columns.push(ColumnDefinition {
-        name,
-        kind,
-        comment,
-    });
-    Ok(())
+    Ok(ColumnKind::Physical(field))
 }
 
 /// `('key' = 'value', ...)`. As in Flink, the last value of a repeated key counts.
@@ -290,23 +279,22 @@ pub(crate) fn options(parser: &mut Parser) -> Parsed<Vec<(String, String)>> {
 /// `source [( { INCLUDING | EXCLUDING | OVERWRITING } feature ... )]`
 fn like(parser: &mut Parser) -> Parsed<LikeClause> {
     let source = words::object_name(parser)?;
-    let mut rules: Vec<LikeRule> = Vec::new();
+    let mut rules = BTreeMap::new();
     if parser.consume_token(&Token::LParen) {
         while !parser.consume_token(&Token::RParen) {
             let place = parser.peek_token_ref().span.start;
-            let rule = like_rule(parser)?;
-            if rules.iter().any(|other| other.feature == rule.feature) {
+            let (feature, strategy) = like_rule(parser)?;
+            if rules.insert(feature, strategy).is_some() {
                 let error =
                     SqlError::new("each feature can appear only once in the options of LIKE");
                 return errors::refuse(error.at_location(place));
             }
-            rules.push(rule);
         }
     }
     Ok(LikeClause { source, rules })
 }
 
-fn like_rule(parser: &mut Parser) -> Parsed<LikeRule> {
+fn like_rule(parser: &mut Parser) -> Parsed<(LikeFeature, LikeStrategy)> {
     let strategies = [
         ("INCLUDING", LikeStrategy::Including),
         ("EXCLUDING", LikeStrategy::Excluding),
@@ -333,5 +321,5 @@ fn like_rule(parser: &mut Parser) -> Parsed<LikeRule> {
             );
         }
     };
-    Ok(LikeRule { strategy, feature })
+    Ok((feature, strategy))
 }

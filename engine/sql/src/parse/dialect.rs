@@ -102,8 +102,7 @@ impl Dialect for FlinkDialect {
             ("TIMESTAMP", _) if words::are_words(parser, &["TIMESTAMP", "WITH", "LOCAL"]) => {
                 let error = SqlError::unsupported("a TIMESTAMP WITH LOCAL TIME ZONE literal")
                     .hint("use CAST('...' AS TIMESTAMP_LTZ(3))");
-                let place = parser.peek_token_ref().span.start;
-                Some(errors::refuse(error.at_location(place)))
+                Some(words::refuse(parser, error))
             }
             (word, next) => forms::prefix(parser, word, &next),
         }
@@ -170,9 +169,8 @@ fn map_literal(parser: &mut Parser) -> Result<Expr, ParserError> {
 fn table_argument(parser: &mut Parser) -> Result<Expr, ParserError> {
     let span = parser.peek_token_ref().span;
     parser.advance_token();
-    let name = words::object_name(parser)?;
-    let idents = name.0.iter().filter_map(|part| part.as_ident().cloned());
-    partitioned(parser, Expr::CompoundIdentifier(idents.collect()), span)
+    let name = Expr::CompoundIdentifier(words::dotted(parser)?);
+    partitioned(parser, name, span)
 }
 
 /// A table name or a query, with the PARTITION BY that may follow it.
@@ -195,7 +193,7 @@ fn partitioned(parser: &mut Parser, relation: Expr, span: Span) -> Result<Expr, 
     } else {
         None
     };
-    Ok(call(ident("TABLE", span), vec![relation], over))
+    Ok(call(Ident::with_span(span, "TABLE"), vec![relation], over))
 }
 
 /// `a, b` without parentheses: a comma may also end the argument, then a call or a named argument follows and no column.
@@ -213,10 +211,6 @@ fn partition_columns(parser: &mut Parser) -> Result<Vec<Expr>, ParserError> {
         columns.push(Expr::Identifier(words::identifier(parser)?));
     }
     Ok(columns)
-}
-
-fn ident(value: &str, span: Span) -> Ident {
-    Ident::with_span(span, value)
 }
 
 pub(super) fn call(name: Ident, args: Vec<Expr>, over: Option<WindowType>) -> Expr {
@@ -250,5 +244,5 @@ pub(super) fn call_with(
 
 /// The tree's place for a type: its SQL text as a name.
 pub(crate) fn custom_type(text: String, span: Span) -> DataType {
-    DataType::Custom(ObjectName::from(vec![ident(&text, span)]), Vec::new())
+    DataType::Custom(Ident::with_span(span, text).into(), Vec::new())
 }

@@ -9,47 +9,16 @@ use sqlparser::ast::{
 
 use super::reserved;
 use crate::error::{Result, SqlError};
-use crate::statement::{CreateTable, ExplainTarget, Insert, Statement};
+use crate::statement::Statement;
 use crate::visit;
 
 /// All queries in a statement.
-pub(crate) fn check_statement(statement: &Statement) -> Result<()> {
-    match statement {
-        Statement::Query(query) => check_query(query),
-        Statement::Insert(insert) => check_query(&insert.query),
-        Statement::StatementSet(inserts) => check_inserts(inserts),
-        Statement::CompilePlan(compile) => check_inserts(&compile.inserts),
-        Statement::CreateView(view) => check_query(&view.query),
-        Statement::CreateTable(create) => check_create(create),
-        Statement::AlterView(alter) => match &alter.query {
-            Some((query, _)) => check_query(query),
-            None => Ok(()),
-        },
-        Statement::Explain(explain) => match &explain.target {
-            ExplainTarget::Query(query) => check_query(query),
-            ExplainTarget::Inserts(inserts) => check_inserts(inserts),
-            ExplainTarget::CreateTable(create) => check_create(create),
-        },
-        _ => Ok(()),
+pub(crate) fn check_statement(statement: &mut Statement) -> Result<()> {
+    let check = |query: &Query| visit::nodes(query, &mut Check).continue_ok();
+    for insert in statement.inserts_mut() {
+        check(&insert.query)?;
     }
-}
-
-fn check_create(create: &CreateTable) -> Result<()> {
-    let mut queries = create.query.iter();
-    queries.try_for_each(|written| check_query(&written.query))
-}
-
-fn check_inserts(inserts: &[Insert]) -> Result<()> {
-    inserts
-        .iter()
-        .try_for_each(|insert| check_query(&insert.query))
-}
-
-fn check_query(query: &Query) -> Result<()> {
-    match visit::nodes(query, &mut Check) {
-        ControlFlow::Continue(()) => Ok(()),
-        ControlFlow::Break(error) => Err(error),
-    }
+    statement.query_mut().map_or(Ok(()), |query| check(query))
 }
 
 struct Check;
@@ -139,18 +108,12 @@ impl Visitor for Check {
             }
             _ => None,
         };
-        match name.map_or(Ok(()), reserved::check) {
-            Ok(()) => ControlFlow::Continue(()),
-            Err(error) => ControlFlow::Break(error),
-        }
+        end(name.and_then(|name| reserved::check(name).err()), expr)
     }
 
     fn pre_visit_relation(&mut self, relation: &ObjectName) -> ControlFlow<SqlError> {
         let mut names = relation.0.iter().filter_map(|part| part.as_ident());
-        match names.try_for_each(reserved::check) {
-            Ok(()) => ControlFlow::Continue(()),
-            Err(error) => ControlFlow::Break(error),
-        }
+        end(names.try_for_each(reserved::check).err(), relation)
     }
 
     fn pre_visit_table_factor(&mut self, factor: &TableFactor) -> ControlFlow<SqlError> {

@@ -11,15 +11,14 @@ use sqlparser::ast::{
 };
 use sqlparser::dialect::{Dialect, Precedence};
 use sqlparser::keywords::Keyword;
-use sqlparser::parser::{Parser, ParserError};
+use sqlparser::parser::Parser;
 use sqlparser::tokenizer::{Span, Token};
 
 use super::dialect::{self, FlinkDialect};
-use super::words::{self, accept, are_words, is_word_at};
+use super::syntax::text;
+use super::words::{self, Parsed, accept, are_words, is_word_at};
 use super::{errors, reserved, types};
 use crate::budget;
-
-type Parsed<T> = Result<T, ParserError>;
 
 /// The forms that start with a word.
 pub(crate) fn prefix(parser: &mut Parser, word: &str, next: &Token) -> Option<Parsed<Expr>> {
@@ -28,7 +27,9 @@ pub(crate) fn prefix(parser: &mut Parser, word: &str, next: &Token) -> Option<Pa
         ("JSON_QUERY", Token::LParen) => json_query(parser),
         ("JSON_EXISTS", Token::LParen) => json_exists(parser),
         ("JSON_OBJECT" | "JSON_OBJECTAGG", Token::LParen) => json_object(parser),
-        ("JSON_ARRAY" | "JSON_ARRAYAGG", Token::LParen) => json_array(parser),
+        ("JSON_ARRAY" | "JSON_ARRAYAGG", Token::LParen) => {
+            json_constructor(parser, |parser| parser.parse_expr().map(unnamed))
+        }
         ("TRIM", Token::LParen) => trim(parser),
         ("POSITION", Token::LParen) => position(parser),
         ("CASE", _) => case(parser),
@@ -296,16 +297,9 @@ fn json_exists(parser: &mut Parser) -> Parsed<Expr> {
 
 /// `JSON_OBJECT([[KEY] key VALUE value | key : value], ... [NULL | ABSENT ON NULL])`
 fn json_object(parser: &mut Parser) -> Parsed<Expr> {
-    let name = open(parser)?;
-    let mut args = Vec::new();
-    loop {
-        if let Some(clauses) = end_of_json(parser)? {
-            return Ok(call(name, args, clauses));
-        }
-        if !args.is_empty() {
-            parser.expect_token(&Token::Comma)?;
-        }
+    json_constructor(parser, |parser| {
         // KEY may also be a column.
+
         if is_word_at(parser, 0, "KEY") && !is_word_at(parser, 1, "VALUE") {
             accept(parser, "KEY");
         }
@@ -313,44 +307,36 @@ fn json_object(parser: &mut Parser) -> Parsed<Expr> {
         if !parser.consume_token(&Token::Colon) {
             words::expect(parser, "VALUE")?;
         }
-        let value = parser.parse_expr()?;
-        args.push(FunctionArg::ExprNamed {
+        Ok(FunctionArg::ExprNamed {
             name: key,
-            arg: FunctionArgExpr::Expr(value),
+            arg: FunctionArgExpr::Expr(parser.parse_expr()?),
             operator: FunctionArgOperator::Value,
-        });
-    }
+        })
+    })
 }
 
-/// `JSON_ARRAY([value, ...] [NULL | ABSENT ON NULL])`
-fn json_array(parser: &mut Parser) -> Parsed<Expr> {
+/// A call whose arguments can be followed by a clause ON NULL.
+fn json_constructor(
+    parser: &mut Parser,
+    argument: fn(&mut Parser) -> Parsed<FunctionArg>,
+) -> Parsed<Expr> {
     let name = open(parser)?;
     let mut args = Vec::new();
     loop {
-        if let Some(clauses) = end_of_json(parser)? {
-            return Ok(call(name, args, clauses));
+        let clauses = [
+            ("NULL ON NULL", JsonNullClause::NullOnNull),
+            ("ABSENT ON NULL", JsonNullClause::AbsentOnNull),
+        ];
+        let on_null = words::choose(parser, clauses).map(FunctionArgumentClause::JsonNullClause);
+        if on_null.is_some() || parser.peek_token_ref().token == Token::RParen {
+            parser.expect_token(&Token::RParen)?;
+            return Ok(call(name, args, Vec::from_iter(on_null)));
         }
         if !args.is_empty() {
             parser.expect_token(&Token::Comma)?;
         }
-        args.push(unnamed(parser.parse_expr()?));
+        args.push(argument(parser)?);
     }
-}
-
-/// `[NULL | ABSENT ON NULL])`, if it comes next.
-fn end_of_json(parser: &mut Parser) -> Parsed<Option<Vec<FunctionArgumentClause>>> {
-    let clauses = [
-        ("NULL ON NULL", JsonNullClause::NullOnNull),
-        ("ABSENT ON NULL", JsonNullClause::AbsentOnNull),
-    ];
-    let null_clause = words::choose(parser, clauses);
-    if null_clause.is_some() {
-        parser.expect_token(&Token::RParen)?;
-    } else if !parser.consume_token(&Token::RParen) {
-        return Ok(None);
-    }
-    let clauses = null_clause.map(FunctionArgumentClause::JsonNullClause);
-    Ok(Some(clauses.into_iter().collect()))
 }
 
 fn returning(parser: &mut Parser, args: &mut Vec<FunctionArg>) -> Parsed<()> {
@@ -466,10 +452,7 @@ fn computed_interval(parser: &mut Parser) -> Parsed<Expr> {
         parser.expect_token(&Token::RParen)?;
         Expr::Nested(Box::new(count))
     } else {
-        let mut names = vec![words::identifier(parser)?];
-        while parser.consume_token(&Token::Period) {
-            names.push(words::identifier(parser)?);
-        }
+        let names = words::dotted(parser)?;
         match <[Ident; 1]>::try_from(names) {
             Ok([name]) => Expr::Identifier(name),
             Err(names) => Expr::CompoundIdentifier(names),
@@ -523,10 +506,6 @@ fn case(parser: &mut Parser) -> Parsed<Expr> {
         conditions,
         else_result,
     })
-}
-
-fn text(value: &str) -> Expr {
-    Expr::value(Value::SingleQuotedString(value.to_owned()))
 }
 
 fn unnamed(expr: Expr) -> FunctionArg {

@@ -1,14 +1,12 @@
 //! CREATE FUNCTION and DROP FUNCTION, after their first word.
 
-use sqlparser::parser::{Parser, ParserError};
+use sqlparser::parser::Parser;
 use sqlparser::tokenizer::Location;
 
 use super::errors;
-use super::words::{self, accept, is_word_at};
+use super::words::{self, Parsed, accept, is_word_at};
 use crate::error::SqlError;
 use crate::statement::{CreateFunction, DropFunction, FunctionCode, FunctionScope};
-
-type Parsed<T> = Result<T, ParserError>;
 
 /// Consumes `[TEMPORARY [SYSTEM]] FUNCTION`, if it comes next.
 pub(super) fn scope(parser: &mut Parser) -> Option<FunctionScope> {

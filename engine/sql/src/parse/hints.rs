@@ -7,20 +7,21 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
 use sqlparser::ast::{
-    Expr, ObjectName, OptimizerHint, OptimizerHintStyle, Query, Select, Spanned, TableFactor,
-    Value, VisitorMut,
+    Expr, ObjectName, OptimizerHint, OptimizerHintStyle, Select, Spanned, TableFactor, Value,
+    VisitorMut,
 };
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Location, Token, TokenWithSpan, Tokenizer, Whitespace};
 use weir_connectors_api::ConnectorRegistry;
 
 use super::dialect::FlinkDialect;
+use super::syntax::as_text;
 use super::{errors, words};
 use crate::error::{Result, SqlError};
 use crate::options::parse_duration_ms;
 use crate::properties::{self, Properties};
 use crate::quoting::string;
-use crate::statement::{CreateTable, ExplainTarget, Insert, Statement};
+use crate::statement::Statement;
 use crate::visit;
 
 /// Flink's hints of a SELECT that choose how a join of a batch job is done, or one of several plans that give the same rows.
@@ -90,24 +91,14 @@ impl Pending {
         if self.hints.is_empty() {
             return Ok(());
         }
-        match statement {
-            Statement::Query(query) => self.query(query)?,
-            Statement::Insert(insert) => self.insert(insert)?,
-            Statement::StatementSet(inserts) => self.inserts(inserts)?,
-            Statement::CompilePlan(compile) => self.inserts(&mut compile.inserts)?,
-            Statement::CreateView(view) => self.query(&mut view.query)?,
-            Statement::CreateTable(create) => self.create_table(create)?,
-            Statement::AlterView(alter) => {
-                if let Some((query, _)) = &mut alter.query {
-                    self.query(query)?;
-                }
+        for insert in statement.inserts_mut() {
+            if let Some((place, text)) = self.behind(&insert.target) {
+                insert.options = options(&text).map_err(|error| error.at_location(place))?;
             }
-            Statement::Explain(explain) => match &mut explain.target {
-                ExplainTarget::Query(query) => self.query(query)?,
-                ExplainTarget::Inserts(inserts) => self.inserts(inserts)?,
-                ExplainTarget::CreateTable(create) => self.create_table(create)?,
-            },
-            _ => {}
+            visit::nodes_mut(&mut insert.query, self).continue_ok()?;
+        }
+        if let Some(query) = statement.query_mut() {
+            visit::nodes_mut(query, self).continue_ok()?;
         }
         let is_behind = |place: &Location| end.line > 0 && *place >= end;
         match self.hints.values().next() {
@@ -125,50 +116,24 @@ impl Pending {
         std::mem::take(&mut self.warnings)
     }
 
-    fn create_table(&mut self, create: &mut CreateTable) -> Result<()> {
-        let mut queries = create.query.iter_mut();
-        queries.try_for_each(|written| self.query(&mut written.query))
-    }
-
-    fn inserts(&mut self, inserts: &mut [Insert]) -> Result<()> {
-        inserts
-            .iter_mut()
-            .try_for_each(|insert| self.insert(insert))
-    }
-
-    fn insert(&mut self, insert: &mut Insert) -> Result<()> {
-        if let Some((place, text)) = self.behind(&insert.target) {
-            insert.options = options(&text).map_err(|error| error.at_location(place))?;
-        }
-        self.query(&mut insert.query)
-    }
-
-    fn query(&mut self, query: &mut Query) -> Result<()> {
-        match visit::nodes_mut(query, &mut Attach(self)) {
-            ControlFlow::Continue(()) => Ok(()),
-            ControlFlow::Break(error) => Err(error),
-        }
-    }
-
     fn behind(&mut self, name: &ObjectName) -> Option<(Location, String)> {
         let start = name.0.last()?.span().start;
         self.hints.remove(&(start.line, start.column))
     }
 }
 
-struct Attach<'a>(&'a mut Pending);
-
-impl VisitorMut for Attach<'_> {
+/// Moves each hint to the SELECT or table that it follows.
+impl VisitorMut for Pending {
     type Break = SqlError;
 
     fn pre_visit_select(&mut self, select: &mut Select) -> ControlFlow<SqlError> {
         let start = select.select_token.0.span.start;
-        let Some((place, text)) = self.0.hints.remove(&(start.line, start.column)) else {
+        let Some((place, text)) = self.hints.remove(&(start.line, start.column)) else {
             return ControlFlow::Continue(());
         };
         match parse_select(&text) {
             Err(error) => return ControlFlow::Break(error.at_location(place)),
-            Ok(hints) if hints.has_table_options => self.0.warnings.push(
+            Ok(hints) if hints.has_table_options => self.warnings.push(
                 "the OPTIONS hint after SELECT has no effect; place it after the table name"
                     .to_owned(),
             ),
@@ -189,7 +154,7 @@ impl VisitorMut for Attach<'_> {
         else {
             return ControlFlow::Continue(());
         };
-        let Some((place, text)) = self.0.behind(name) else {
+        let Some((place, text)) = self.behind(name) else {
             return ControlFlow::Continue(());
         };
         let options = match options(&text) {
@@ -205,10 +170,7 @@ impl VisitorMut for Attach<'_> {
 
 /// The OPTIONS hint of a table in the tree.
 pub(crate) fn table_options(with_hints: &[Expr]) -> Vec<(String, String)> {
-    let text = |expr: &Expr| match expr {
-        Expr::Value(value) => value.value.clone().into_string(),
-        _ => None,
-    };
+    let text = |expr| as_text(expr).map(str::to_owned);
     with_hints
         .iter()
         .filter_map(|hint| match hint {
@@ -363,12 +325,9 @@ impl Hint {
 
 fn parse(text: &str) -> Result<Vec<Hint>> {
     let broken = |error: ParserError| {
-        let mut error = errors::from_parser(error);
         // Its place is one inside of the comment.
-        error.position = None;
-        let hint = without_values(text);
-        error.message = format!("invalid hint /*+{hint}*/: {}", error.message);
-        error
+        let error = errors::from_parser(error).unlocated();
+        error.about(format!("invalid hint /*+{}*/", without_values(text)))
     };
     let tokens = Tokenizer::new(&FlinkDialect, text)
         .tokenize_with_location()

@@ -27,6 +27,7 @@ mod short_queries;
 mod show;
 mod spaces;
 pub(crate) mod statement;
+pub(crate) mod syntax;
 pub mod types;
 pub(crate) mod words;
 

@@ -265,7 +265,7 @@ fn parse_tokens(
             let end = source.end_of_statement(&tokens, start);
             misspelt::explain(deepest(error, &tokens, start).at_location(end), &tokens)
         })?;
-        foreign::check_statement(&statement).map_err(|error| error.at_location(start))?;
+        foreign::check_statement(&mut statement).map_err(|error| error.at_location(start))?;
         if let Some(properties) = properties {
             substitute(&mut statement, properties, &tokens, start)?;
             hints.substitute(properties, parser.peek_token_ref().span.start)?;

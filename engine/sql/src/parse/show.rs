@@ -1,12 +1,10 @@
 //! SHOW ...
 
 use sqlparser::ast::ObjectName;
-use sqlparser::parser::{Parser, ParserError};
+use sqlparser::parser::Parser;
 
-use super::words::{self, accept, is_word_at};
+use super::words::{self, Parsed, accept, is_word_at};
 use crate::statement::{LikePattern, Show};
-
-type Parsed<T> = Result<T, ParserError>;
 
 /// The statement from SHOW on.
 pub(crate) fn parse(parser: &mut Parser) -> Parsed<Show> {

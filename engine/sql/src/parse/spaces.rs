@@ -1,13 +1,11 @@
 //! CREATE, ALTER and DROP of catalogs and databases: what follows these words.
 
-use sqlparser::parser::{Parser, ParserError};
+use sqlparser::parser::Parser;
 
-use super::words::{self, accept};
+use super::words::{self, Parsed, accept};
 use super::{create_table, errors};
 use crate::error::SqlError;
 use crate::statement::SpaceChange;
-
-type Parsed<T> = Result<T, ParserError>;
 
 pub(crate) fn create_catalog(parser: &mut Parser) -> Parsed<SpaceChange> {
     Ok(SpaceChange::CreateCatalog {

@@ -1,19 +1,17 @@
 //! One statement at the parser's place.
 
-use sqlparser::ast::{Expr, Ident, Query};
-use sqlparser::parser::{Parser, ParserError};
+use sqlparser::ast::{Expr, Ident};
+use sqlparser::parser::Parser;
 use sqlparser::tokenizer::Token;
 
 use super::script::Source;
-use super::words::{self, accept, is_word_at};
+use super::words::{self, Parsed, accept, is_word_at};
 use super::{alter, create_table, errors, functions, refused, show, spaces};
 use crate::error::SqlError;
 use crate::statement::{
     CompilePlan, CreateView, Drop, Explain, ExplainTarget, Insert, JobStatement, OnConflict,
     PlanFile, Replace, Statement,
 };
-
-type Parsed<T> = Result<T, ParserError>;
 
 /// Words that a statement can begin with, for the error.
 const FIRST_WORDS: &[&str] = &[
@@ -26,14 +24,14 @@ pub(crate) fn parse(parser: &mut Parser, source: &Source<'_>) -> Parsed<Statemen
     refused::check(parser)?;
     let first = parser.peek_token();
     if first.token == Token::LParen {
-        return Ok(Statement::Query(query(parser)?));
+        return Ok(Statement::Query(parser.parse_query()?));
     }
     let word = match &first.token {
         Token::Word(word) if word.quote_style.is_none() => word.value.to_ascii_uppercase(),
         _ => return parser.expected("a statement", first),
     };
     match word.as_str() {
-        "SELECT" | "WITH" | "VALUES" => Ok(Statement::Query(query(parser)?)),
+        "SELECT" | "WITH" | "VALUES" => Ok(Statement::Query(parser.parse_query()?)),
         "INSERT" => Ok(Statement::Insert(insert(parser)?)),
         "CREATE" => create(parser, source),
         "REPLACE" => {
@@ -105,10 +103,6 @@ fn jar(parser: &mut Parser) -> Parsed<String> {
     functions::jar(parser)
 }
 
-fn query(parser: &mut Parser) -> Parsed<Box<Query>> {
-    parser.parse_query()
-}
-
 /// INSERT { INTO | OVERWRITE } t [(columns)] query [ON CONFLICT ...]
 fn insert(parser: &mut Parser) -> Parsed<Insert> {
     let overwrite = accept(parser, "INSERT OVERWRITE");
@@ -135,7 +129,7 @@ fn insert(parser: &mut Parser) -> Parsed<Insert> {
         columns,
         partition,
         options: Vec::new(),
-        query: query(parser)?,
+        query: parser.parse_query()?,
         on_conflict: on_conflict(parser)?,
     })
 }
@@ -211,7 +205,7 @@ fn execute(parser: &mut Parser) -> Parsed<Statement> {
         return Ok(Statement::Insert(insert(parser)?));
     }
     if words::is_any_at(parser, 0, &["SELECT", "WITH", "VALUES"]) {
-        return Ok(Statement::Query(query(parser)?));
+        return Ok(Statement::Query(parser.parse_query()?));
     }
     words::expected(parser, "STATEMENT SET, PLAN, INSERT or SELECT")
 }
@@ -300,7 +294,7 @@ fn create_view(parser: &mut Parser, source: &Source<'_>, temporary: bool) -> Par
     let comment = create_table::comment(parser)?;
     words::expect(parser, "AS")?;
     let start = parser.peek_token_ref().span.start;
-    let query = query(parser)?;
+    let query = parser.parse_query()?;
     let text = source.definition(start, parser.peek_token_ref().span.start);
     Ok(CreateView {
         name,
@@ -371,7 +365,7 @@ fn explain(parser: &mut Parser, source: &Source<'_>) -> Parsed<Statement> {
         let table = create_table::parse(parser, source, false, replace)?;
         ExplainTarget::CreateTable(Box::new(table))
     } else {
-        ExplainTarget::Query(query(parser)?)
+        ExplainTarget::Query(parser.parse_query()?)
     };
     Ok(Statement::Explain(Explain {
         changelog_mode,
@@ -387,8 +381,7 @@ fn create_table_verb(parser: &mut Parser) -> Option<Replace> {
         ("CREATE OR REPLACE TABLE", Replace::IfThere),
         ("REPLACE TABLE", Replace::MustBeThere),
     ];
-    let (_, replace) = verbs.into_iter().find(|(words, _)| accept(parser, words))?;
-    Some(replace)
+    words::choose(parser, verbs)
 }
 
 /// SET, SET 'key' = 'value', SET key = value

@@ -1,13 +1,13 @@
 //! Types as Flink writes them, in DDL and in CAST.
 
 use sqlparser::ast::DataType;
-use sqlparser::parser::{Parser, ParserError};
+use sqlparser::parser::Parser;
 use sqlparser::tokenizer::{Span, Token, Tokenizer};
 use weir_dataflow::types::{LogicalField, LogicalType};
 
 use super::dialect::{self, FlinkDialect};
 use super::errors;
-use super::words::{self, accept, is_word_at};
+use super::words::{self, Parsed, accept, is_word_at};
 use crate::error::{Result, SqlError};
 
 /// Names of types, for "did you mean".
@@ -64,8 +64,6 @@ const ELSEWHERE: &[(&str, &str)] = &[
 /// Deepest nesting of a type.
 const DEPTH: usize = 50;
 
-type Parsed<T> = std::result::Result<T, ParserError>;
-
 /// A type at the parser's place, with NOT NULL or NULL behind it.
 pub(crate) fn parse_type(parser: &mut Parser) -> Parsed<LogicalField> {
     let mut reader = TypeReader {
@@ -102,10 +100,7 @@ pub fn cast_type(data_type: &DataType) -> Result<LogicalField> {
         }
         other => (other.to_string(), Span::empty()),
     };
-    parse_type_text(&text).map_err(|mut error| {
-        error.position = None;
-        error.at_location(span.start)
-    })
+    parse_type_text(&text).map_err(|error| error.unlocated().at_location(span.start))
 }
 
 /// A whole text that is one type: "ROW<`a` INT NOT NULL>".

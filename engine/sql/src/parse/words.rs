@@ -4,6 +4,11 @@ use sqlparser::ast::{Ident, ObjectName};
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
+use crate::error::SqlError;
+
+pub(crate) type Parsed<T> = Result<T, ParserError>;
+use super::errors;
+
 /// Whether a token is this word, in any case and without backticks.
 pub(crate) fn is_word(token: &Token, word: &str) -> bool {
     matches!(token, Token::Word(found) if found.quote_style.is_none() && found.value.eq_ignore_ascii_case(word))
@@ -33,8 +38,13 @@ pub(crate) fn is_any_at(parser: &Parser, ahead: usize, words: &[&str]) -> bool {
 }
 
 /// Says what should have come next.
-pub(crate) fn expected<T>(parser: &Parser, what: &str) -> Result<T, ParserError> {
+pub(crate) fn expected<T>(parser: &Parser, what: &str) -> Parsed<T> {
     parser.expected(what, parser.peek_token())
+}
+
+/// Fails with this error at the next token.
+pub(crate) fn refuse<T>(parser: &Parser, error: SqlError) -> Parsed<T> {
+    errors::refuse(error.at_location(parser.peek_token_ref().span.start))
 }
 
 /// Consumes the first of these phrases that comes next, and returns what it stands for.
@@ -59,7 +69,7 @@ pub(crate) fn accept(parser: &mut Parser, words: &str) -> bool {
 }
 
 /// Consumes these words, or says which one is missing.
-pub(crate) fn expect(parser: &mut Parser, words: &str) -> Result<(), ParserError> {
+pub(crate) fn expect(parser: &mut Parser, words: &str) -> Parsed<()> {
     for word in words.split(' ') {
         if !accept(parser, word) {
             return parser.expected(word, parser.peek_token());
@@ -69,7 +79,7 @@ pub(crate) fn expect(parser: &mut Parser, words: &str) -> Result<(), ParserError
 }
 
 /// A name, with or without backticks. (sqlparser's own takes strings too.)
-pub(crate) fn identifier(parser: &mut Parser) -> Result<Ident, ParserError> {
+pub(crate) fn identifier(parser: &mut Parser) -> Parsed<Ident> {
     let TokenWithSpan { token, span } = parser.peek_token();
     let Token::Word(word) = token else {
         return expected(parser, "a name");
@@ -79,16 +89,21 @@ pub(crate) fn identifier(parser: &mut Parser) -> Result<Ident, ParserError> {
 }
 
 /// `a`, `b.a` or `c.b.a`
-pub(crate) fn object_name(parser: &mut Parser) -> Result<ObjectName, ParserError> {
+pub(crate) fn object_name(parser: &mut Parser) -> Parsed<ObjectName> {
+    dotted(parser).map(ObjectName::from)
+}
+
+/// Names that are separated by periods.
+pub(crate) fn dotted(parser: &mut Parser) -> Parsed<Vec<Ident>> {
     let mut parts = vec![identifier(parser)?];
     while parser.consume_token(&Token::Period) {
         parts.push(identifier(parser)?);
     }
-    Ok(ObjectName::from(parts))
+    Ok(parts)
 }
 
 /// `(a, b)`
-pub(crate) fn column_list(parser: &mut Parser) -> Result<Vec<Ident>, ParserError> {
+pub(crate) fn column_list(parser: &mut Parser) -> Parsed<Vec<Ident>> {
     parser.expect_token(&Token::LParen)?;
     let columns = parser.parse_comma_separated(identifier)?;
     end_of_list(parser)?;
@@ -96,7 +111,7 @@ pub(crate) fn column_list(parser: &mut Parser) -> Result<Vec<Ident>, ParserError
 }
 
 /// The `)` behind an element that no comma follows.
-pub(crate) fn end_of_list(parser: &mut Parser) -> Result<(), ParserError> {
+pub(crate) fn end_of_list(parser: &mut Parser) -> Parsed<()> {
     if parser.consume_token(&Token::RParen) {
         return Ok(());
     }
@@ -104,7 +119,7 @@ pub(crate) fn end_of_list(parser: &mut Parser) -> Result<(), ParserError> {
 }
 
 /// `'text'`
-pub(crate) fn string(parser: &mut Parser, what: &str) -> Result<String, ParserError> {
+pub(crate) fn string(parser: &mut Parser, what: &str) -> Parsed<String> {
     match parser.peek_token().token {
         Token::SingleQuotedString(text) | Token::UnicodeStringLiteral(text) => {
             parser.advance_token();
@@ -115,7 +130,7 @@ pub(crate) fn string(parser: &mut Parser, what: &str) -> Result<String, ParserEr
 }
 
 /// `(number)` if it comes next.
-pub(crate) fn optional_number(parser: &mut Parser) -> Result<Option<u32>, ParserError> {
+pub(crate) fn optional_number(parser: &mut Parser) -> Parsed<Option<u32>> {
     if !parser.consume_token(&Token::LParen) {
         return Ok(None);
     }
@@ -125,7 +140,7 @@ pub(crate) fn optional_number(parser: &mut Parser) -> Result<Option<u32>, Parser
 }
 
 /// A whole number.
-pub(crate) fn number(parser: &mut Parser) -> Result<u32, ParserError> {
+pub(crate) fn number(parser: &mut Parser) -> Parsed<u32> {
     let token = parser.peek_token();
     if let Token::Number(digits, _) = &token.token
         && let Ok(number) = digits.parse()

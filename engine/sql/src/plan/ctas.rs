@@ -2,14 +2,13 @@
 
 use sqlparser::ast::Ident;
 
-use super::schema::{ResolvedColumn, query_schema};
+use super::schema::query_schema;
 use crate::budget;
 use crate::catalog::{Catalog, Relation, ddl};
 use crate::context::PlanContext;
 use crate::error::{Result, SqlError};
-use crate::statement::{
-    AsQuery, ColumnDefinition, ColumnDefinitionKind, CreateTable, Insert, Replace,
-};
+use crate::rel::Column;
+use crate::statement::{AsQuery, ColumnDefinition, ColumnKind, CreateTable, Insert, Replace};
 
 /// A copy of the catalog that contains the table, and the INSERT that fills it.
 pub(crate) fn plan(context: &PlanContext<'_>, create: &CreateTable) -> Result<(Catalog, Insert)> {
@@ -40,7 +39,7 @@ pub(crate) fn plan(context: &PlanContext<'_>, create: &CreateTable) -> Result<(C
 fn taken_apart(
     create: &CreateTable,
     written: &AsQuery,
-    columns: Vec<ResolvedColumn>,
+    columns: Vec<Column>,
 ) -> Result<(CreateTable, Insert)> {
     let names = columns.iter().map(|column| Ident::new(&column.name));
     let insert = Insert {
@@ -61,7 +60,7 @@ fn taken_apart(
         if !declared.any(|other| other.name.value == column.name) {
             table.columns.push(ColumnDefinition {
                 name: Ident::new(&column.name),
-                kind: ColumnDefinitionKind::Physical(column.field),
+                kind: ColumnKind::Physical(column.field),
                 comment: None,
             });
         }
@@ -70,7 +69,7 @@ fn taken_apart(
 }
 
 /// In the order of the list behind the table's name, if there is one.
-fn ordered(columns: Vec<ResolvedColumn>, order: &[Ident]) -> Result<Vec<ResolvedColumn>> {
+fn ordered(columns: Vec<Column>, order: &[Ident]) -> Result<Vec<Column>> {
     if order.is_empty() {
         return Ok(columns);
     }

@@ -1,10 +1,56 @@
-//! The result types of aggregate functions, as in Flink.
+//! Aggregations without windows, and the result types of aggregate functions, as in Flink.
+
+use std::sync::Arc;
 
 use weir_dataflow::agg::{ARRAY_AGG_IGNORE_NULLS, Variance};
 use weir_dataflow::types::{LogicalField, LogicalType};
 use weir_expr::coerce::types;
 
+use super::RelRef;
 use crate::error::{Result, SqlError};
+use crate::python::Signature;
+
+/// A call of an aggregate function over columns of the input.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct Aggregate {
+    /// In capitals.
+    pub function: String,
+    pub arguments: Vec<usize>,
+    pub distinct: bool,
+    pub filter: Option<usize>,
+    /// The Python function that the call computes, or for which it collects.
+    pub python: Option<Arc<Signature>>,
+}
+
+/// Keys, then aggregates.
+#[derive(Debug, Clone)]
+pub(crate) struct GroupAggregate {
+    pub input: RelRef,
+    pub keys: Vec<usize>,
+    pub aggregates: Vec<Aggregate>,
+    /// What the hint STATE_TTL says.
+    pub state_ttl_ms: Option<u64>,
+    /// The grouping sets that have a row even for no input, by the value of the last key.
+    pub empty_sets: Vec<i32>,
+}
+
+impl Aggregate {
+    /// A built-in function without DISTINCT and FILTER.
+    pub fn plain(function: &str, arguments: Vec<usize>) -> Self {
+        Self {
+            function: function.to_owned(),
+            arguments,
+            distinct: false,
+            filter: None,
+            python: None,
+        }
+    }
+
+    /// The columns that the call reads.
+    pub fn inputs(&self) -> impl Iterator<Item = &usize> {
+        self.arguments.iter().chain(&self.filter)
+    }
+}
 
 /// A number, or a bare NULL.
 pub(crate) fn is_numeric(field: &LogicalField) -> bool {

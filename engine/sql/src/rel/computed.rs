@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use datafusion_expr::Expr;
 
 use super::guard::can_fail;
-use super::inputs::{as_input_ref, collect_inputs, input_ref, replace_inputs};
+use super::inputs::{as_input_ref, input_ref, references, replace_inputs};
 use super::python::is_called;
 use super::{Column, Rel, RelOp, RelRef, Scan, ScanWatermark};
 
@@ -100,6 +100,6 @@ pub(crate) fn with_fallible_columns_deferred(rel: &Rel, scan: &Scan) -> Option<R
 /// The columns on which a watermark depends.
 pub(crate) fn inputs_of(watermark: &ScanWatermark) -> BTreeSet<usize> {
     let mut read = BTreeSet::from([watermark.column]);
-    collect_inputs(&watermark.expr, &mut read);
+    read.extend(references(&watermark.expr));
     read
 }

@@ -62,13 +62,8 @@ pub(crate) fn numbers(count: usize) -> RelRef {
             kind: ColumnKind::Physical(field.clone()),
             comment: None,
         }],
-        watermark: None,
-        primary_key: Vec::new(),
-        key_name: None,
-        distribution: None,
-        partitioned_by: Vec::new(),
-        comment: None,
         options: BTreeMap::from(options.map(|(key, value)| (key.to_owned(), value))),
+        ..Table::default()
     };
     let number = column(ROW, field);
     let scan = Scan::new(table, vec![(number.clone(), None)], vec![input_ref(0)]);

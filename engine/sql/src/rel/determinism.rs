@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use datafusion_common::tree_node::TreeNode;
 use datafusion_expr::Expr;
+use weir_expr::tree;
 use weir_proto::v1::JoinKind;
 
-use super::inputs::collect_inputs;
+use super::inputs::references;
 use super::sink::SinkPlan;
-use super::{Column, Join, JoinShape, Over, Rank, Rel, RelOp, Scan, keys, text, walk};
+use super::{Column, Join, JoinShape, Rel, RelOp, Scan, keys, text, walk};
 
 /// Metadata that is the same in all changes of a row, by the end of its key.
 const ORIGINS: [&str; 8] = [
@@ -129,6 +129,9 @@ fn search(rel: &Rel, compared: &Compared, found: &mut Vec<Finding>) {
         compared.columns = computed(key.iter().zip(names).chain(fields), input, found);
         return search(input, &compared, found);
     }
+    let in_partitions = |input: &Rel, partition: &[usize], found: &mut Vec<Finding>| {
+        search(input, &Compared::in_partitions(input, partition), found);
+    };
     match &rel.op {
         RelOp::Scan(scan) if rel.updating => scanned(rel, scan, compared, found),
         RelOp::Calc(input, filter, projection) => {
@@ -151,12 +154,8 @@ fn search(rel: &Rel, compared: &Compared, found: &mut Vec<Finding>) {
             let keys = Compared::stored(join.right_keys.clone(), true);
             search(&join.right, &keys, found);
         }
-        RelOp::Rank(Rank {
-            input, partition, ..
-        })
-        | RelOp::Over(Over {
-            input, partition, ..
-        }) => search(input, &Compared::in_partitions(input, partition), found),
+        RelOp::Rank(rank) => in_partitions(&rank.input, &rank.partition, found),
+        RelOp::Over(over) => in_partitions(&over.input, &over.partition, found),
         RelOp::ChangelogNormalize(input, key, _) => {
             search(input, &Compared::stored(key.clone(), true), found)
         }
@@ -201,7 +200,7 @@ fn computed<'a>(
 ) -> BTreeSet<usize> {
     let mut read = BTreeSet::new();
     for (expr, name) in expressions {
-        collect_inputs(expr, &mut read);
+        read.extend(references(expr));
         if input.updating {
             found.extend(volatile(name, expr, &input.columns));
         }
@@ -211,16 +210,14 @@ fn computed<'a>(
 
 /// The finding for an expression over updating rows, if it can have another value each time.
 fn volatile(name: &str, expr: &Expr, columns: &[Column]) -> Option<Finding> {
-    let is_clock = |node: &Expr| {
-        Ok(matches!(node, Expr::ScalarFunction(call)
-            if call.name() == "UNIX_TIMESTAMP" && call.args.is_empty()))
-    };
+    let is_clock =
+        |node: &Expr| tree::is_call(node, "UNIX_TIMESTAMP") && tree::operands(node).is_empty();
     let sign = if matches!(name, "WHERE" | "ON") {
         ""
     } else {
         " ="
     };
-    (expr.is_volatile() || expr.exists(is_clock).unwrap_or(true)).then(|| Finding {
+    (expr.is_volatile() || tree::nodes(expr).any(is_clock)).then(|| Finding {
         cause: Cause::Function,
         advice: format!(
             "{name}{sign} {} is non-deterministic, so a retraction may not match the original row; \
@@ -234,7 +231,7 @@ fn volatile(name: &str, expr: &Expr, columns: &[Column]) -> Option<Finding> {
 fn scanned(rel: &Rel, scan: &Scan, compared: &Compared, found: &mut Vec<Finding>) {
     let mut used = compared.columns.clone();
     if let Some(filter) = &scan.filter {
-        collect_inputs(filter, &mut used);
+        used.extend(references(filter));
         found.extend(volatile("WHERE", filter, &rel.columns));
     }
     let delivered = Vec::from_iter(scan.read.iter().map(|(column, _)| column.clone()));
@@ -243,7 +240,7 @@ fn scanned(rel: &Rel, scan: &Scan, compared: &Compared, found: &mut Vec<Finding>
         let (column, expr) = (&rel.columns[at], &scan.projection[at]);
         found.extend(volatile(&column.name, expr, &delivered));
         if column.time.is_none() && compared.columns.contains(&at) {
-            collect_inputs(expr, &mut read);
+            read.extend(references(expr));
         }
     }
     let varies = |key: &str| !ORIGINS.contains(&key.rsplit('.').next().unwrap_or(key));

@@ -1,13 +1,13 @@
 //! Builds and types the expressions of relations.
 
 use datafusion_common::metadata::FieldMetadata;
-use datafusion_common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion_common::{DFSchema, ScalarValue};
 use datafusion_expr::{BinaryExpr, Expr, Operator};
 use weir_dataflow::types::{LogicalField, LogicalType};
 use weir_expr::cast::SIZED;
 use weir_expr::coerce::field_of;
 use weir_expr::functions::check_constants;
+use weir_expr::tree;
 
 use super::fold::fold;
 use super::inputs::as_input_ref;
@@ -48,12 +48,15 @@ pub(crate) fn text(value: &str) -> Expr {
 
 /// DataFusion prints each node and finds each column by a linear search.
 pub(crate) fn spend_on_typing(expr: &Expr) -> Result<()> {
-    // The closure never fails, so neither does the walk.
-    let _ = expr.apply(|node| {
-        budget::charge(STEPS_PER_NODE);
+    spend_on_nodes(expr, STEPS_PER_NODE)
+}
+
+/// Spends `steps` on each node, and more on finding each column in the schema.
+pub(crate) fn spend_on_nodes(expr: &Expr, steps: usize) -> Result<()> {
+    for node in tree::nodes(expr) {
+        budget::charge(steps);
         budget::charge_search(as_input_ref(node).unwrap_or(0));
-        Ok(TreeNodeRecursion::Continue)
-    });
+    }
     budget::check()
 }
 
@@ -144,4 +147,15 @@ pub(crate) fn conjuncts(expr: &Expr) -> Vec<Expr> {
 /// All of them; `None` if there are none.
 pub(crate) fn conjunction(conditions: impl IntoIterator<Item = Expr>) -> Option<Expr> {
     conditions.into_iter().reduce(Expr::and)
+}
+
+/// The value of a literal of an integer type.
+pub(crate) fn integer(expr: &Expr) -> Option<i64> {
+    match *expr.as_literal()? {
+        ScalarValue::Int8(value) => value.map(i64::from),
+        ScalarValue::Int16(value) => value.map(i64::from),
+        ScalarValue::Int32(value) => value.map(i64::from),
+        ScalarValue::Int64(value) => value,
+        _ => None,
+    }
 }

@@ -38,7 +38,7 @@ pub(crate) fn origin(rel: &Rel) -> Option<&RelRef> {
 /// Whether a relation's own operator can hold its output until its input ends.
 pub(crate) fn can_hold(rel: &Rel) -> bool {
     let is_stateful = match &rel.op {
-        RelOp::GroupAggregate { .. } | RelOp::Rank(_) => true,
+        RelOp::GroupAggregate(_) | RelOp::Rank(_) => true,
         RelOp::Join(join) => join.shape == JoinShape::Regular,
         _ => false,
     };

@@ -1,6 +1,5 @@
 //! What does not depend on a row is computed once, when the query is planned.
 
-use datafusion_common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
 use datafusion_common::{DFSchema, ScalarValue};
 use datafusion_expr::execution_props::ExecutionProps;
 use datafusion_expr::physical_planning_context::PhysicalPlanningContext;
@@ -8,6 +7,7 @@ use datafusion_expr::{Expr, Volatility};
 use datafusion_physical_expr::create_physical_expr;
 use weir_expr::ExprError;
 use weir_expr::coerce::{KNOWN_AS, is_annotation};
+use weir_expr::tree::{map_operands, nodes_within, operands};
 
 use super::expr::{self, type_of};
 use super::guard::is_arithmetic;
@@ -87,41 +87,22 @@ fn must_stay_a_call(node: &Expr) -> bool {
         if is_annotation(call.name()) || matches!(call.name(), "JSON_OBJECT" | "JSON_ARRAY"))
 }
 
-fn map_operands(expr: Expr, mut map: impl FnMut(Expr) -> Expr) -> Expr {
-    let mapped = expr.map_children(|operand| Ok(Transformed::yes(map(operand))));
-    // The closure never fails, so neither does the walk.
-    mapped.map(|mapped| mapped.data).unwrap_or_default()
-}
-
 /// The error of constant arithmetic that overflows in a folded expression, unless a CASE or a constant condition can skip it.
 pub(crate) fn constant_overflow(expr: &Expr) -> Option<ExprError> {
     let is_constant = |operand: &Expr| match operand {
         Expr::Cast(cast) => matches!(*cast.expr, Expr::Literal(..)),
         other => matches!(other, Expr::Literal(..)),
     };
-    let mut found = None;
-    // The closures never fail, so neither do the walks.
-    let _ = expr.apply(|node| {
-        let mut constants = Vec::new();
-        node.apply_children(|operand| {
-            constants.push(is_constant(operand));
-            Ok(TreeNodeRecursion::Continue)
-        })?;
-        if found.is_none() && is_arithmetic(node) && !constants.contains(&false) {
-            found = evaluate(node).err();
+    let can_skip = |node: &Expr| match node {
+        Expr::BinaryExpr(binary) if binary.op.is_logic_operator() => {
+            is_constant(&binary.left) || is_constant(&binary.right)
         }
-        let can_skip = match node {
-            Expr::BinaryExpr(binary) => binary.op.is_logic_operator() && constants.contains(&true),
-            Expr::ScalarFunction(call) => call.name() == KNOWN_AS,
-            other => matches!(other, Expr::Case(_)),
-        };
-        Ok(if can_skip {
-            TreeNodeRecursion::Jump
-        } else {
-            TreeNodeRecursion::Continue
-        })
-    });
-    found
+        Expr::ScalarFunction(call) => call.name() == KNOWN_AS,
+        other => matches!(other, Expr::Case(_)),
+    };
+    nodes_within(expr, |node| !can_skip(node))
+        .filter(|node| is_arithmetic(node) && operands(node).into_iter().all(is_constant))
+        .find_map(|node| evaluate(node).err())
 }
 
 pub(crate) fn evaluate(expr: &Expr) -> weir_expr::Result<ScalarValue> {

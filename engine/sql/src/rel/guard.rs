@@ -7,10 +7,12 @@ use std::collections::BTreeMap;
 
 use datafusion_common::ScalarValue;
 use datafusion_common::metadata::FieldMetadata;
-use datafusion_common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion_common::tree_node::{Transformed, TreeNode};
 use datafusion_expr::{BinaryExpr, Expr, Operator};
 use weir_expr::cast;
 use weir_expr::coerce::case;
+use weir_expr::functions::rejects_rows;
+use weir_expr::tree::nodes;
 
 use super::expr::{conjunction, conjuncts, is_cheap};
 use super::inputs::{all_inputs, replace_inputs};
@@ -37,27 +39,24 @@ const FALLIBLE: [&str; 9] = [
 /// Whether some row can make an expression fail.
 pub(crate) fn can_fail(expr: &Expr) -> bool {
     let varies = |divisor: &Expr| !matches!(divisor, Expr::Literal(..));
-    let found = expr.exists(|node| {
-        Ok(match node {
-            Expr::BinaryExpr(BinaryExpr { op, right, .. }) => {
-                matches!(op, Operator::Divide | Operator::Modulo) && varies(right)
+    nodes(expr).any(|node| match node {
+        Expr::BinaryExpr(BinaryExpr { op, right, .. }) => {
+            matches!(op, Operator::Divide | Operator::Modulo) && varies(right)
+        }
+        Expr::ScalarFunction(call) => match (call.func.name(), call.args.as_slice()) {
+            ("__divide" | "MOD", [_, divisor, ..]) => varies(divisor),
+            (name, [_, from, to, ..]) if cast::is_cast(name) => {
+                names_text_type(from) && !names_text_type(to)
             }
-            Expr::ScalarFunction(call) => match (call.func.name(), call.args.as_slice()) {
-                ("__divide" | "MOD", [_, divisor, ..]) => varies(divisor),
-                (name, [_, from, to, ..]) if cast::is_cast(name) => {
-                    names_text_type(from) && !names_text_type(to)
-                }
-                (name, _) => FALLIBLE.contains(&name) || python::as_call(node).is_some(),
-            },
-            _ => false,
-        })
-    });
-    found.unwrap_or(true)
+            (name, _) => FALLIBLE.contains(&name) || python::as_call(node).is_some(),
+        },
+        _ => false,
+    })
 }
 
 /// Whether an expression has arithmetic whose result may not fit. That is so rare that it can still serve as a guard.
 pub(crate) fn can_overflow(expr: &Expr) -> bool {
-    expr.exists(|node| Ok(is_arithmetic(node))).unwrap_or(true)
+    nodes(expr).any(is_arithmetic)
 }
 
 /// Whether the node itself fails by an overflow, and in no other way.
@@ -183,11 +182,8 @@ pub(crate) fn split(
 
 /// Whether guards are copied to an expression. Unlike [`can_fail`], this does not affect the shape of a plan.
 pub(crate) fn needs_guard(expr: &Expr) -> bool {
-    let rejects = |node: &Expr| {
-        Ok(is_failing_cast(node)
-            || matches!(node, Expr::ScalarFunction(call) if weir_expr::functions::rejects_rows(call)))
-    };
-    can_fail(expr) || expr.exists(rejects).unwrap_or(true)
+    let rejects = |node: &Expr| matches!(node, Expr::ScalarFunction(call) if rejects_rows(call));
+    can_fail(expr) || nodes(expr).any(|node| is_failing_cast(node) || rejects(node))
 }
 
 /// [`split`] for a projection. A condition on a computed column stays, so that the column is not computed twice.
@@ -203,10 +199,5 @@ pub(crate) fn split_at_projection(
 }
 
 pub(crate) fn can_copy(guard: &Expr) -> bool {
-    let mut nodes = 0;
-    let walked = guard.apply(|_| {
-        nodes += 1;
-        Ok(TreeNodeRecursion::Continue)
-    });
-    walked.is_ok() && nodes <= MAX_GUARD_NODES && !guard.is_volatile()
+    nodes(guard).count() <= MAX_GUARD_NODES && !guard.is_volatile()
 }

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use datafusion_common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
 use datafusion_common::{Column as DfColumn, ScalarValue};
 use datafusion_expr::Expr;
+use weir_expr::tree;
 
 use crate::budget;
 
@@ -23,48 +23,33 @@ pub(crate) fn as_input_ref(expr: &Expr) -> Option<usize> {
     }
 }
 
-/// Adds the input columns that an expression reads.
-pub(crate) fn collect_inputs(expr: &Expr, used: &mut BTreeSet<usize>) {
-    for_each_input(expr, |index| {
-        used.insert(index);
-    });
+/// The input columns that any of the expressions reads.
+pub(crate) fn read_by<'a>(exprs: impl IntoIterator<Item = &'a Expr>) -> BTreeSet<usize> {
+    exprs.into_iter().flat_map(references).collect()
 }
 
 /// Whether all input columns that an expression reads pass a test. True if it reads none.
 pub(crate) fn all_inputs(expr: &Expr, test: impl Fn(usize) -> bool) -> bool {
-    let mut all = true;
-    for_each_input(expr, |index| all &= test(index));
-    all
+    references(expr).all(test)
 }
 
-/// Visits each reference to an input column.
-pub(crate) fn for_each_input(expr: &Expr, mut visit: impl FnMut(usize)) {
-    let _ = expr.apply(|node| {
-        budget::charge(1);
-        if let Some(index) = as_input_ref(node) {
-            visit(index);
-        }
-        Ok(TreeNodeRecursion::Continue)
-    });
+/// The input column of each reference, with repetitions.
+pub(crate) fn references(expr: &Expr) -> impl Iterator<Item = usize> {
+    let nodes = tree::nodes(expr).inspect(|_| budget::charge(1));
+    nodes.filter_map(as_input_ref)
 }
 
 /// Replaces each reference to an input column.
 pub(crate) fn replace_inputs(expr: &Expr, mut with: impl FnMut(usize) -> Expr) -> Expr {
-    let replaced = expr.clone().transform_up(|node| {
+    tree::replace(expr.clone(), |node| {
         budget::charge(1);
-        Ok(match as_input_ref(&node) {
-            Some(index) if !budget::is_exhausted() => {
-                let replacement = with(index);
-                budget::charge_for(&replacement);
-                Transformed::yes(replacement)
-            }
+        let index = as_input_ref(node)?;
+        if budget::is_exhausted() {
             // The plan will be discarded. Until then it must not grow, and its columns must exist.
-            Some(_) => Transformed::yes(Expr::Literal(ScalarValue::Null, None)),
-            None => Transformed::no(node),
-        })
-    });
-    // The closure never fails, so neither does the walk.
-    replaced.map_or_else(|_| expr.clone(), |replaced| replaced.data)
+            return Some(Expr::Literal(ScalarValue::Null, None));
+        }
+        Some(with(index)).inspect(budget::charge_for)
+    })
 }
 
 /// Whether the projection passes on all `width` columns of its input, in their order.

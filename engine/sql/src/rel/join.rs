@@ -1,12 +1,72 @@
-//! Builds a join from its keys and its remaining conditions.
+//! Joins, and how one is built from its keys and its remaining conditions.
 
 use datafusion_expr::Expr;
 use weir_proto::v1::JoinKind;
 
 use super::expr::{column, conjunction, type_of, without_sizing};
 use super::inputs::{as_input_ref, input_ref, replace_inputs};
-use super::{Column, Join, JoinShape, Rel, RelOp, RelRef, TimeAttribute, expr_schema};
+use super::lookup::Settings;
+use super::{Column, Projection, Rel, RelOp, RelRef, TimeAttribute, expr_schema};
 use crate::error::Result;
+
+/// Left columns, then right columns; of SEMI and ANTI the left ones only.
+#[derive(Debug, Clone)]
+pub(crate) struct Join {
+    pub kind: JoinKind,
+    pub shape: JoinShape,
+    pub left: RelRef,
+    pub right: RelRef,
+    pub left_keys: Vec<usize>,
+    pub right_keys: Vec<usize>,
+    /// One a key: NULL equals NULL.
+    pub null_safe: Vec<bool>,
+    /// Over left columns ++ right columns.
+    pub condition: Option<Expr>,
+    /// What the hint STATE_TTL says of the rows of each side.
+    pub state_ttl_ms: [Option<u64>; 2],
+}
+
+/// Which rows of a join meet, besides the condition.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) enum JoinShape {
+    /// All.
+    Regular,
+    /// Those of one window: its start and end on each side.
+    Window {
+        left: (usize, usize),
+        right: (usize, usize),
+    },
+    /// Those whose times are near each other.
+    Interval(Interval),
+    /// A left row and the version of the right one at its time: the time columns.
+    Temporal {
+        left: usize,
+        right: usize,
+        /// A version that comes behind a later one of its key is none.
+        newest_only: bool,
+    },
+    /// A left row and the row that the right relation has for its key when it comes.
+    Current(Settings),
+    /// A left row and what a table outside has when it comes. The right relation is a scan that is looked up.
+    Lookup(Settings),
+}
+
+impl JoinShape {
+    /// Whether it is FOR SYSTEM_TIME AS OF, so that only left rows cause results.
+    pub fn is_as_of(&self) -> bool {
+        self.is_temporal() || self.is_processing_time()
+    }
+
+    /// Whether the join keeps the right rows by key, and a new row replaces the previous one.
+    pub fn is_temporal(&self) -> bool {
+        matches!(self, Self::Temporal { .. } | Self::Current(_))
+    }
+
+    /// Whether a left row meets what the table has when it comes, so that its retraction may meet something else.
+    pub fn is_processing_time(&self) -> bool {
+        matches!(self, Self::Current(_) | Self::Lookup(_))
+    }
+}
 
 /// How far apart the times of two rows are that may meet: left minus right, in milliseconds, both ends included.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -59,12 +119,9 @@ pub(crate) fn build(
         JoinShape::Regular | JoinShape::Interval(_) => None,
         _ => left.window,
     };
-    let keys = sides.keys.iter();
-    let left_exprs: Vec<_> = keys.clone().map(|key| key.left.clone()).collect();
-    let right_exprs: Vec<_> = keys.clone().map(|key| key.right.clone()).collect();
-    let null_safe = keys.map(|key| key.null_safe).collect();
-    let (left, left_keys) = with_keys(left, &left_exprs)?;
-    let (right, right_keys) = with_keys(right, &right_exprs)?;
+    let null_safe = sides.keys.iter().map(|key| key.null_safe).collect();
+    let (left, left_keys) = with_keys(left, sides.keys.iter().map(|key| &key.left))?;
+    let (right, right_keys) = with_keys(right, sides.keys.iter().map(|key| &key.right))?;
     let (left_now, right_now) = (left.columns.len(), right.columns.len());
     let shift = |index: usize| {
         if index < left_width {
@@ -133,29 +190,25 @@ fn joined_columns(kind: JoinKind, shape: &JoinShape, left: &Rel, right: &Rel) ->
 }
 
 /// The relation with a column for each key; keys that are columns already need none.
-fn with_keys(rel: RelRef, keys: &[Expr]) -> Result<(RelRef, Vec<usize>)> {
-    let mut projection: Vec<Expr> = (0..rel.columns.len()).map(input_ref).collect();
-    let mut columns = rel.columns.clone();
+fn with_keys<'a>(
+    rel: RelRef,
+    keys: impl Iterator<Item = &'a Expr>,
+) -> Result<(RelRef, Vec<usize>)> {
+    let mut projection = Projection::of(&rel);
     let schema = expr_schema(&rel.columns)?;
-    let mut positions = Vec::with_capacity(keys.len());
+    let mut positions = Vec::new();
     for key in keys {
-        let at = projection.iter().position(|known| known == key);
-        positions.push(match at {
-            Some(at) => at,
-            None => {
-                // A column that is cast to its own length keeps its name, by which the join finds its state.
-                let name = match as_input_ref(without_sizing(key)) {
-                    Some(at) => columns[at].name.clone(),
-                    None => format!("$key{}", projection.len()),
-                };
-                columns.push(column(&name, type_of(key, &schema)?));
-                projection.push(key.clone());
-                projection.len() - 1
-            }
-        });
+        if let Some(at) = projection.position(key) {
+            positions.push(at);
+            continue;
+        }
+        // A column that is cast to its own length keeps its name, by which the join finds its state.
+
+        let name = match as_input_ref(without_sizing(key)) {
+            Some(at) => rel.columns[at].name.clone(),
+            None => format!("$key{}", projection.exprs.len()),
+        };
+        positions.push(projection.push(key.clone(), column(&name, type_of(key, &schema)?)));
     }
-    if columns.len() == rel.columns.len() {
-        return Ok((rel, positions));
-    }
-    Ok((Rel::calc(rel, None, projection, columns), positions))
+    Ok((projection.extending(rel), positions))
 }

@@ -5,12 +5,14 @@ use itertools::Itertools;
 use weir_dataflow::agg::LAST_ROW;
 use weir_dataflow::types::LogicalType;
 use weir_expr::coerce::KNOWN_AS;
+use weir_expr::coerce::types::as_decimal;
 use weir_proto::v1::JoinKind;
 
 use super::expr::without_sizing;
 use super::inputs::as_input_ref;
-use super::{Join, JoinShape, KeyedChanges, RankEnd, Rel, RelOp, RelRef, window_firing};
+use super::{Column, Join, JoinShape, KeyedChanges, RankEnd, Rel, RelOp, RelRef, window_firing};
 use crate::budget;
+use crate::catalog::Table;
 
 /// Joins and repeated columns multiply the keys.
 const KEYS_MAX: usize = 16;
@@ -46,16 +48,14 @@ pub(crate) fn upsert_keys(rel: &Rel) -> Vec<Key> {
     }
     let mut keys = match &rel.op {
         RelOp::Scan(scan) if !scan.table.primary_key.is_empty() => {
-            let place = |name: &String| rel.columns.iter().position(|column| column.name == *name);
-            let key: Option<Key> = scan.table.primary_key.iter().map(place).collect();
-            Vec::from_iter(key)
+            Vec::from_iter(primary_key(&scan.table, &rel.columns))
         }
         RelOp::Join(join) => of_join(join),
-        RelOp::GroupAggregate { keys, .. } => vec![(0..keys.len()).collect()],
+        RelOp::GroupAggregate(group) => vec![(0..group.keys.len()).collect()],
         RelOp::ChangelogNormalize(_, key, changes) if *changes != KeyedChanges::SeveralRows => {
             vec![key.clone()]
         }
-        RelOp::WindowAggregate { .. } => window_firing::keys(rel),
+        RelOp::WindowAggregate(_) => window_firing::keys(rel),
         RelOp::Over(over) => staying_in(&over.input, &over.partition),
         RelOp::Sort(sort) => upsert_keys(&sort.input),
         RelOp::Rank(rank) if rank.end == RankEnd::Constant(rank.start) => {
@@ -86,16 +86,13 @@ pub(crate) fn of_kept_rows(rel: &Rel) -> Option<Key> {
 
 /// If the relation keeps the last row of each sink key: its input, and the expressions of the key and of the other columns.
 pub(crate) fn kept_rows(rel: &Rel) -> Option<(&RelRef, &[Expr], &[Expr])> {
-    let RelOp::GroupAggregate {
-        input, aggregates, ..
-    } = &rel.op
-    else {
+    let RelOp::GroupAggregate(group) = &rel.op else {
         return None;
     };
-    let RelOp::Calc(input, _, projection) = &input.op else {
+    let RelOp::Calc(input, _, projection) = &group.input.op else {
         return None;
     };
-    match (aggregates.as_slice(), projection.split_last()?) {
+    match (group.aggregates.as_slice(), projection.split_last()?) {
         ([call], (Expr::ScalarFunction(row), keys)) if call.function == LAST_ROW => {
             Some((input, keys, &row.args))
         }
@@ -158,16 +155,9 @@ fn named_type(argument: &Expr) -> Option<LogicalType> {
 fn is_injective(from: &LogicalType, to: &LogicalType) -> bool {
     use LogicalType as T;
     // The digits before and after the decimal point.
-    let digits = match *from {
-        T::TinyInt => Some((3, 0)),
-        T::SmallInt => Some((5, 0)),
-        T::Int => Some((10, 0)),
-        T::BigInt => Some((19, 0)),
-        T::Decimal(precision, scale) => {
-            Some((i64::from(precision) - i64::from(scale), i64::from(scale)))
-        }
-        _ => None,
-    };
+    let digits =
+        as_decimal(from).map(|(precision, scale)| (i64::from(precision), i64::from(scale)));
+    let digits = digits.map(|(precision, scale)| (precision - scale, scale));
     let characters = match (from, digits) {
         (_, Some((whole, 0))) => Some(whole + 1),
         (_, Some((whole, fraction))) => Some(whole.max(1) + fraction + 2),
@@ -296,12 +286,7 @@ fn of_regular_join(join: &Join) -> Vec<Key> {
 /// The columns of which no two rows have the same values at one time.
 pub(crate) fn unique_key(rel: &RelRef) -> Option<Vec<usize>> {
     match &rel.op {
-        RelOp::Scan(scan) => {
-            let names = scan.table.primary_key.iter();
-            names
-                .map(|name| rel.columns.iter().position(|column| column.name == *name))
-                .collect()
-        }
+        RelOp::Scan(scan) => primary_key(&scan.table, &rel.columns),
         RelOp::Calc(input, _, projection) => {
             let key = unique_key(input)?;
             let place = |column: &usize| {
@@ -313,4 +298,10 @@ pub(crate) fn unique_key(rel: &RelRef) -> Option<Vec<usize>> {
         RelOp::Over(over) => unique_key(&over.input),
         _ => upsert_key(rel),
     }
+}
+
+/// The positions of a table's PRIMARY KEY, if all its columns are there.
+pub(crate) fn primary_key(table: &Table, columns: &[Column]) -> Option<Key> {
+    let place = |name: &String| columns.iter().position(|column| column.name == *name);
+    table.primary_key.iter().map(place).collect()
 }

@@ -8,12 +8,12 @@ use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use arrow::datatypes::{DataType, FieldRef};
-use datafusion_common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion_common::{Result as DfResult, internal_err};
 use datafusion_expr::{
     ColumnarValue, Expr, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Volatility,
 };
 use sqlparser::tokenizer::Location;
+use weir_expr::tree;
 use weir_proto::v1::python_function::Kind;
 
 use super::{RelRef, guard};
@@ -53,18 +53,10 @@ impl Calls {
     }
 
     /// The same calls after the input's columns have moved.
-    pub fn moved(&self, place: impl Fn(usize) -> usize) -> Self {
-        let moved = |call: &ColumnCall| ColumnCall {
-            function: call.function.clone(),
-            arguments: call.arguments.iter().map(|at| place(*at)).collect(),
-            condition: call.condition.map(&place),
-        };
+    pub fn all_mut(&mut self) -> &mut [ColumnCall] {
         match self {
-            Self::Scalar(calls) => Self::Scalar(calls.iter().map(moved).collect()),
-            Self::Table { call, outer } => Self::Table {
-                call: moved(call),
-                outer: *outer,
-            },
+            Self::Scalar(calls) => calls,
+            Self::Table { call, .. } => std::slice::from_mut(call),
         }
     }
 }
@@ -169,16 +161,7 @@ pub(crate) fn as_call(node: &Expr) -> Option<(&Callee, &[Expr])> {
 }
 
 fn first_call(expr: &Expr) -> Option<&Callee> {
-    let mut found = None;
-    // The closure never fails, so neither does the walk.
-    let _ = expr.apply(|node| {
-        found = as_call(node).map(|(callee, _)| callee);
-        Ok(match found {
-            Some(_) => TreeNodeRecursion::Stop,
-            None => TreeNodeRecursion::Continue,
-        })
-    });
-    found
+    tree::nodes(expr).find_map(|node| Some(as_call(node)?.0))
 }
 
 pub(crate) fn is_called(expr: &Expr) -> bool {

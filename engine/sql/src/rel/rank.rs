@@ -8,12 +8,35 @@ use datafusion_expr::{BinaryExpr, Expr, Operator};
 use sqlparser::tokenizer::Location;
 use weir_dataflow::types::{LogicalField, LogicalType};
 
-use super::expr::{column, conjunction, conjuncts, literal_expr};
+use super::expr::{column, conjunction, conjuncts, integer, literal_expr};
 use super::inputs::{all_inputs, as_input_ref, input_ref, replace_inputs};
 use super::walk::with_inputs;
-use super::{
-    Column, Over, Rank, RankEnd, Rel, RelOp, RelRef, SortKey, TimeAttribute, filter_by, guard,
-};
+use super::{Column, Over, Rel, RelOp, RelRef, SortKey, TimeAttribute, filter_by, guard};
+
+/// The rows of each partition whose number by `order` is `start` or more, and the end or less: the input's columns, then the number.
+#[derive(Debug, Clone)]
+pub(crate) struct Rank {
+    pub input: RelRef,
+    pub partition: Vec<usize>,
+    pub order: Vec<SortKey>,
+    /// ROW_NUMBER; others are refused when operators are made.
+    pub function: String,
+    /// 1 is the first.
+    pub start: u64,
+    pub end: RankEnd,
+    /// The number is a column.
+    pub with_rank: bool,
+    /// Where it stands in the script.
+    pub place: Location,
+}
+
+/// The last number that is kept.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum RankEnd {
+    Constant(u64),
+    /// A column of the input.
+    Column(usize),
+}
 
 /// What a [`Rank`] is carried out as.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -122,9 +145,8 @@ pub(crate) fn bound(input: &RelRef, filter: &Expr) -> Option<(RelRef, Option<Exp
             Some((calc, conjunction(above)))
         }
         // A condition on the keys removes whole groups.
-        RelOp::GroupAggregate {
-            input: below, keys, ..
-        } if reads_over(input) => {
+        RelOp::GroupAggregate(group) if reads_over(input) => {
+            let (below, keys) = (&group.input, &group.keys);
             let (on_keys, above): (Vec<_>, Vec<_>) = (conjuncts(filter).into_iter())
                 .partition(|part| !part.is_volatile() && all_inputs(part, |at| at < keys.len()));
             let moved = replace_inputs(&conjunction(on_keys)?, |at| input_ref(keys[at]));
@@ -138,8 +160,8 @@ pub(crate) fn bound(input: &RelRef, filter: &Expr) -> Option<(RelRef, Option<Exp
 
 fn reads_over(rel: &Rel) -> bool {
     match &rel.op {
-        RelOp::GroupAggregate { input, .. } => {
-            over_below(input).is_some_and(|over| !runs_as_over(over))
+        RelOp::GroupAggregate(group) => {
+            over_below(&group.input).is_some_and(|over| !runs_as_over(over))
         }
         RelOp::Calc(input, ..) => reads_over(input),
         op => matches!(op, RelOp::Over(_)),
@@ -294,14 +316,4 @@ fn listed(condition: &Expr, rank: usize) -> Option<BTreeSet<i64>> {
         }
     }
     Some(numbers)
-}
-
-fn integer(expr: &Expr) -> Option<i64> {
-    match expr {
-        Expr::Literal(ScalarValue::Int8(Some(value)), _) => Some((*value).into()),
-        Expr::Literal(ScalarValue::Int16(Some(value)), _) => Some((*value).into()),
-        Expr::Literal(ScalarValue::Int32(Some(value)), _) => Some((*value).into()),
-        Expr::Literal(ScalarValue::Int64(Some(value)), _) => Some(*value),
-        _ => None,
-    }
 }

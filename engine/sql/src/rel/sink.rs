@@ -61,11 +61,9 @@ impl SinkPlan {
 pub(crate) fn updating_node(rel: &Rel) -> String {
     let below = rel.inputs().into_iter().find(|input| input.updating);
     match (&rel.op, below) {
-        (RelOp::GroupAggregate { input, keys, .. }, _) => {
-            format!(
-                "GroupAggregate(groupBy=[{}])",
-                text::names(keys, &input.columns)
-            )
+        (RelOp::GroupAggregate(group), _) => {
+            let keys = text::names(&group.keys, &group.input.columns);
+            format!("GroupAggregate(groupBy=[{keys}])")
         }
         (RelOp::Rank(rank), _) => {
             let keys = text::names(&rank.partition, &rank.input.columns);

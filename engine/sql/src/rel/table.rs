@@ -25,9 +25,8 @@ pub(crate) fn invalid_table(table: &Table, message: impl std::fmt::Display) -> S
 }
 
 /// Says which table an error is about.
-pub(crate) fn in_table(table: &Table, mut error: SqlError) -> SqlError {
-    error.message = format!("table '{}': {}", table.name, error.message);
-    error
+pub(crate) fn in_table(table: &Table, error: SqlError) -> SqlError {
+    error.about(format_args!("table '{}'", table.name))
 }
 
 /// As connectors take it: metadata columns are marked.

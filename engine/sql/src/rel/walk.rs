@@ -6,7 +6,7 @@ use std::collections::{HashMap, HashSet};
 use std::convert::Infallible;
 use std::sync::Arc;
 
-use super::{Join, Rel, RelOp, RelRef, Scan, is_updating};
+use super::{Rel, RelOp, RelRef, Scan, is_updating};
 use crate::budget;
 use crate::error::Result;
 
@@ -93,32 +93,26 @@ pub(crate) fn distinct(rel: &RelRef) -> Vec<&RelRef> {
 /// The same relation over other inputs.
 pub(crate) fn with_inputs(rel: &Rel, inputs: Vec<RelRef>) -> RelRef {
     budget::charge(rel.columns.len());
-    let mut inputs = inputs.into_iter();
-    let mut next = |old: &RelRef| inputs.next().unwrap_or_else(|| old.clone());
     let mut op = rel.op.clone();
-    match &mut op {
-        RelOp::Scan(_) => {}
+    let own = match &mut op {
+        RelOp::Scan(_) => Vec::new(),
         RelOp::Calc(input, ..)
         | RelOp::WindowAssign { input, .. }
-        | RelOp::WindowAggregate { input, .. }
-        | RelOp::GroupAggregate { input, .. }
-        | RelOp::ChangelogNormalize(input, ..) => *input = next(input),
-        RelOp::Join(Join { left, right, .. }) => {
-            *left = next(left);
-            *right = next(right);
-        }
-        RelOp::Unnest(unnest) => unnest.input = next(&unnest.input),
-        RelOp::ChangelogConversion(conversion) => conversion.input = next(&conversion.input),
-        RelOp::Python(python) => python.input = next(&python.input),
-        RelOp::Over(over) => over.input = next(&over.input),
-        RelOp::Rank(rank) => rank.input = next(&rank.input),
-        RelOp::MatchRecognize(matching) => matching.input = next(&matching.input),
-        RelOp::Sort(sort) => sort.input = next(&sort.input),
-        RelOp::Union { inputs } => {
-            for input in inputs {
-                *input = next(input);
-            }
-        }
+        | RelOp::ChangelogNormalize(input, ..) => vec![input],
+        RelOp::WindowAggregate(aggregate) => vec![&mut aggregate.input],
+        RelOp::GroupAggregate(group) => vec![&mut group.input],
+        RelOp::Join(join) => vec![&mut join.left, &mut join.right],
+        RelOp::Unnest(unnest) => vec![&mut unnest.input],
+        RelOp::ChangelogConversion(conversion) => vec![&mut conversion.input],
+        RelOp::Python(python) => vec![&mut python.input],
+        RelOp::Over(over) => vec![&mut over.input],
+        RelOp::Rank(rank) => vec![&mut rank.input],
+        RelOp::MatchRecognize(matching) => vec![&mut matching.input],
+        RelOp::Sort(sort) => vec![&mut sort.input],
+        RelOp::Union { inputs } => inputs.iter_mut().collect(),
+    };
+    for (old, new) in own.into_iter().zip(inputs) {
+        *old = new;
     }
     Arc::new(Rel {
         updating: is_updating(&op, rel.updating),

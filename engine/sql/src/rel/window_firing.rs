@@ -53,7 +53,7 @@ impl Firing {
         if !self.early && !self.late {
             return Ok(select.clone());
         }
-        if !matches!(select.op, RelOp::WindowAggregate { .. }) {
+        if !matches!(select.op, RelOp::WindowAggregate(_)) {
             let Some(input) = toward_aggregate(select) else {
                 return Ok(select.clone());
             };
@@ -77,7 +77,7 @@ impl Firing {
         while let Some(input) = toward_aggregate(rel) {
             rel = input;
         }
-        if (self.early || self.late) && matches!(rel.op, RelOp::WindowAggregate { .. }) {
+        if (self.early || self.late) && matches!(rel.op, RelOp::WindowAggregate(_)) {
             return Err(SqlError::new(
                 "a window table function does not support early or late firing",
             )
@@ -135,10 +135,9 @@ fn is_session(aggregate: &Rel) -> bool {
 /// The alternative upsert keys of an updating window aggregation: its grouping keys with any one property of the window.
 pub(crate) fn keys(rel: &Rel) -> Vec<Vec<usize>> {
     match &rel.op {
-        RelOp::WindowAggregate {
-            keys, aggregates, ..
-        } if rel.updating => (keys.len() + aggregates.len()..rel.columns.len())
-            .map(|property| (0..keys.len()).chain([property]).collect())
+        RelOp::WindowAggregate(op) if rel.updating => (op.keys.len() + op.aggregates.len()
+            ..rel.columns.len())
+            .map(|property| (0..op.keys.len()).chain([property]).collect())
             .collect(),
         _ => Vec::new(),
     }

@@ -5,12 +5,13 @@ use weir_proto::v1::{SqlDatabase, SqlTable};
 
 use super::Session;
 use crate::bind::functions::function_names;
+use crate::bind::scan::table_schema;
 use crate::budget::Budget;
 use crate::catalog::{Relation, Space};
 use crate::context::PlanContext;
 use crate::error::Result;
-use crate::plan::schema::table_schema;
 use crate::session::show;
+use crate::stack;
 
 impl Session {
     /// All databases, or only the current one.
@@ -20,14 +21,12 @@ impl Session {
     pub fn browse(&mut self, only_current: bool) -> Result<Vec<SqlDatabase>> {
         let is_wanted = |space: &Space| !only_current || space == self.catalog.space();
         let spaces: Vec<Space> = self.catalog.spaces().filter(is_wanted).collect();
-        self.on_planner_thread(|session| {
-            let (context, mut budget) = (session.context(), session.budget.clone());
-            let databases = spaces
-                .into_iter()
-                .map(|space| Self::database(&context, &mut budget, space));
-            let databases = databases.collect();
-            session.budget = budget;
-            Ok(databases)
+        stack::with_large(|| {
+            let (context, mut budget) = (self.context(), self.budget.clone());
+            let database = |space| Self::database(&context, &mut budget, space);
+            let databases = spaces.into_iter().map(database).collect();
+            self.budget = budget;
+            databases
         })
     }
 

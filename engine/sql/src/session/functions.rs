@@ -28,10 +28,8 @@ impl Session {
         }
         let key = FunctionKey::system(&function.name);
         function.name.clone_from(&key.name);
-        let signature = Signature::of(function).map_err(|mut error| {
-            error.message = format!("Python function '{}': {}", key.name, error.message);
-            error
-        })?;
+        let signature = Signature::of(function)
+            .map_err(|error| error.about(format!("Python function '{}'", key.name)))?;
         let defined = &mut self.catalog.functions_mut().defined;
         defined.insert(key, Function::Registered(Arc::new(signature)));
         Ok(())

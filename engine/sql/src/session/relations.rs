@@ -3,10 +3,11 @@
 use sqlparser::ast::ObjectName;
 
 use super::{JobKind, Session, StatementResult, ok};
+use crate::bind::scan::table_schema;
 use crate::catalog::{Path, Relation, View, alter, ddl};
 use crate::error::{Result, SqlError};
 use crate::plan::ctas;
-use crate::plan::schema::{query_schema, table_schema};
+use crate::plan::schema::query_schema;
 use crate::statement::{
     AlterTable, AlterView, CreateTable, CreateView, Drop, Replace, TableChange, relation_name,
 };

@@ -17,7 +17,11 @@ impl Session {
     /// Gives the following statements the planning budget of one script, and restricts the schema
     /// files that they read.
     pub fn restrict(&mut self, cancellation: Cancellation, local_paths: LocalPaths) {
-        self.budget = Budget::script(cancellation);
+        self.limit(Budget::script(cancellation), local_paths);
+    }
+
+    pub(crate) fn limit(&mut self, budget: Budget, local_paths: LocalPaths) {
+        self.budget = budget;
         self.local_paths = local_paths;
     }
 

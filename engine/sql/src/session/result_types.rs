@@ -6,7 +6,9 @@ use weir_dataflow::types::{LogicalField, LogicalType};
 use super::Session;
 use crate::error::{Result, SqlError};
 use crate::parse::types::parse_type_text;
-use crate::plan::schema::{ResolvedColumn, query_schema};
+use crate::plan::schema::query_schema;
+use crate::rel::Column;
+use crate::stack;
 use crate::statement::{Insert, Statement};
 
 impl Session {
@@ -19,16 +21,16 @@ impl Session {
         statement: &Statement,
         expected: &[Vec<String>],
     ) -> Result<()> {
-        self.on_planner_thread(|session| {
-            let context = session.context();
+        stack::with_large(|| {
+            let context = self.context();
             for (query, types) in queries(statement).into_iter().zip(expected) {
                 let Some(query) = query else { continue };
-                let mut budget = session.budget.clone();
+                let mut budget = self.budget.clone();
                 let columns = budget.apply(|| query_schema(&context, query))?;
                 compare(&columns, types)?;
             }
             Ok(())
-        })
+        })?
     }
 }
 
@@ -48,7 +50,7 @@ fn queries(statement: &Statement) -> Vec<Option<&ast::Query>> {
     }
 }
 
-fn compare(columns: &[ResolvedColumn], expected: &[String]) -> Result<()> {
+fn compare(columns: &[Column], expected: &[String]) -> Result<()> {
     if columns.len() != expected.len() {
         return Err(SqlError::new(format!(
             "a query has {} columns on Flink, but {} natively",

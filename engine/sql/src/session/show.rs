@@ -9,16 +9,17 @@ use weir_proto::v1::SqlTableColumn;
 
 use super::StatementResult;
 use crate::bind::functions;
+use crate::bind::scan::table_schema;
 use crate::budget;
 use crate::catalog::definition::{distribution_clause, metadata_clause, table_elements};
-use crate::catalog::{Catalog, Column, ColumnKind, Path, Relation, Space, Table, View, alter};
+use crate::catalog::{self, Catalog, ColumnKind, Path, Relation, Space, Table, View, alter};
 use crate::context::PlanContext;
 use crate::error::{Result, SqlError};
 use crate::options::SessionOptions;
 use crate::parse::hints;
-use crate::plan::schema::{self, ResolvedColumn};
+use crate::plan::schema;
 use crate::quoting::{quoted, quoted_list, string};
-use crate::rel::TimeAttribute;
+use crate::rel::{Column, TimeAttribute};
 use crate::statement::{LikePattern, Show};
 
 pub(super) fn show(context: &PlanContext<'_>, what: &Show) -> Result<StatementResult> {
@@ -188,7 +189,7 @@ pub(super) fn describe(
 ) -> Result<StatementResult> {
     let catalog = context.catalog;
     let (resolved, table): (_, Option<&Table>) = match catalog.resolve(name)? {
-        Relation::Table(table) => (schema::table_schema(context, table)?, Some(table)),
+        Relation::Table(table) => (table_schema(context, table)?, Some(table)),
         Relation::View(view) => (view_columns(context, view)?, None),
     };
     let comments =
@@ -213,28 +214,24 @@ pub(super) fn describe(
     })
 }
 
-fn find<'a>(table: &'a Table, name: &str) -> Option<&'a Column> {
+fn find<'a>(table: &'a Table, name: &str) -> Option<&'a catalog::Column> {
     table.columns.iter().find(|column| column.name == name)
 }
 
-pub(super) fn view_columns(context: &PlanContext<'_>, view: &View) -> Result<Vec<ResolvedColumn>> {
+pub(super) fn view_columns(context: &PlanContext<'_>, view: &View) -> Result<Vec<Column>> {
     let catalog = context.catalog.within(&view.space);
+    let columns = schema::query_schema(&context.with_catalog(&catalog), &view.query);
+    // The position is in the view's own statement.
+
     let mut columns =
-        schema::query_schema(&context.with_catalog(&catalog), &view.query).map_err(|error| {
-            SqlError {
-                message: format!("view '{}': {}", view.name, error.message),
-                // The position is in the view's own statement.
-                position: None,
-                ..error
-            }
-        })?;
+        columns.map_err(|error| error.unlocated().about(format!("view '{}'", view.name)))?;
     for (column, name) in columns.iter_mut().zip(&view.columns) {
         column.name.clone_from(name);
     }
     Ok(columns)
 }
 
-fn describe_column(column: &ResolvedColumn, table: Option<&Table>) -> Vec<Option<String>> {
+fn describe_column(column: &Column, table: Option<&Table>) -> Vec<Option<String>> {
     let column = column_details(column, table);
     let null = if column.nullable { "TRUE" } else { "FALSE" };
     let key = table
@@ -252,9 +249,9 @@ fn describe_column(column: &ResolvedColumn, table: Option<&Table>) -> Vec<Option
 }
 
 /// `table` is `None` for a view.
-pub(super) fn column_details(column: &ResolvedColumn, table: Option<&Table>) -> SqlTableColumn {
+pub(super) fn column_details(column: &Column, table: Option<&Table>) -> SqlTableColumn {
     let declared = table.and_then(|table| find(table, &column.name));
-    let attribute = match column.time_attribute {
+    let attribute = match column.time {
         Some(TimeAttribute::Rowtime) => " *ROWTIME*",
         Some(TimeAttribute::Proctime) => " *PROCTIME*",
         None => "",
@@ -333,7 +330,7 @@ fn options_list(options: &BTreeMap<String, String>, connectors: ConnectorRegistr
 /// A statement that makes the view again.
 fn create_view(
     view: &View,
-    columns: &[ResolvedColumn],
+    columns: &[Column],
     path: &Path,
     connectors: ConnectorRegistry,
 ) -> String {

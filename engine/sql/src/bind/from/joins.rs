@@ -22,7 +22,7 @@ use crate::budget;
 use crate::context::PlanContext;
 use crate::error::{Result, SqlError};
 use crate::rel::expr::{self, conjuncts};
-use crate::rel::inputs::collect_inputs;
+use crate::rel::inputs::all_inputs;
 use crate::rel::{Rel, RelRef, constant, filter_by};
 
 /// What is joined with the relations in front of it.
@@ -160,33 +160,22 @@ impl Binder<'_> {
             let joined = self.join_item(left, (item, scope), Some(&plain), selection)?;
             return self.filter_inner_join(joined, on);
         }
-        match item {
-            Item::Relation(rel) => {
-                let ttls = [left.1.state_ttl_ms, scope.state_ttl_ms];
-                let inputs = (left, (rel, scope));
-                self.outer_join_with_subqueries(inputs, (on, false), |left, (rel, scope)| {
-                    let join = |kind, left, conditions| {
-                        join::join(self.context, kind, left, rel, conditions, ttls)
-                    };
-                    joined_by(self.context, left, &scope, operator, selection, join)
-                })
-            }
-            Item::AsOf(as_of) => {
-                let context = self.context;
-                let inputs = (left, (as_of.rel.clone(), scope));
-                self.outer_join_with_subqueries(inputs, (on, true), |left, (_, scope)| {
-                    let join = |kind, left, conditions| as_of.join(context, kind, left, conditions);
-                    joined_by(self.context, left, &scope, operator, selection, join)
-                })
-            }
+        let (rel, is_fixed) = match &item {
+            Item::Relation(rel) => (rel.clone(), false),
+            Item::AsOf(as_of) => (as_of.rel.clone(), true),
             Item::Lateral(_)
             | Item::Unnested(_)
             | Item::SelectedElements(_)
-            | Item::TableCall(_) => Err(SqlError::unsupported(
-                "a subquery in the condition of an outer join with LATERAL or UNNEST",
-            )
-            .at(on)),
-        }
+            | Item::TableCall(_) => {
+                let what = "a subquery in the condition of an outer join with LATERAL or UNNEST";
+                return Err(SqlError::unsupported(what).at(on));
+            }
+        };
+        let join = |binder: &mut Self, left, (rel, scope)| {
+            let item = if is_fixed { item } else { Item::Relation(rel) };
+            binder.join_item(left, (item, scope), operator, selection)
+        };
+        self.outer_join_with_subqueries((left, (rel, scope)), (on, is_fixed), join)
     }
 
     /// One more relation of FROM; `front`: those in front of it, which begin with `first`.
@@ -254,7 +243,7 @@ fn joined_by(
         let width = scope.columns.len();
         let (mine, others) = std::mem::take(selection)
             .into_iter()
-            .partition(|condition| reads_below(condition, width));
+            .partition(|condition| all_inputs(condition, |index| index < width));
         conditions.extend::<Vec<Expr>>(mine);
         *selection = others;
     }
@@ -267,9 +256,7 @@ fn joined_by(
     if matches!(kind, JoinKind::Semi | JoinKind::Anti) {
         scope.columns.truncate(rel.columns.len());
     }
-    for (entry, column) in scope.columns.iter_mut().zip(&rel.columns) {
-        entry.column = column.clone();
-    }
+    scope.describe(&rel);
     Ok((rel, scope))
 }
 
@@ -302,9 +289,7 @@ fn expanding_join(
         }
     };
     let rel = apply(left, outer, conditions)?;
-    for (entry, column) in scope.columns.iter_mut().zip(&rel.columns) {
-        entry.column = column.clone();
-    }
+    scope.describe(&rel);
     Ok((rel, scope))
 }
 
@@ -327,12 +312,6 @@ fn where_conditions(
         conditions.extend(conjuncts(&condition));
     }
     Ok(conditions)
-}
-
-pub(super) fn reads_below(expr: &Expr, width: usize) -> bool {
-    let mut used = std::collections::BTreeSet::new();
-    collect_inputs(expr, &mut used);
-    used.last().is_none_or(|last| *last < width)
 }
 
 /// Adds the columns of a joined relation.

@@ -99,16 +99,8 @@ pub(in crate::bind) fn resolve(
         arguments,
         ..call_of(&written.function).cloned().unwrap_or_default()
     };
-    signature(class_path, written.name(), &call).map_err(|error| SqlError {
-        message: format!(
-            "cannot use {} ({}): {}",
-            written.label(),
-            call.class_name,
-            error.message
-        ),
-        position: None,
-        ..error
-    })
+    let subject = format!("cannot use {} ({})", written.label(), call.class_name);
+    signature(class_path, written.name(), &call).map_err(|error| error.unlocated().about(subject))
 }
 
 fn signature(class_path: &ClassPath, name: &str, call: &v1::JavaCall) -> Result<Signature> {

@@ -52,12 +52,9 @@ pub(super) fn find(context: &PlanContext<'_>, name: &ObjectName) -> Result<Optio
             Arc::new(function::unresolved(&key.name, call))
         }
         Some((key, Function::Imported(path))) => {
-            Arc::new(load(context, &key.name, path).map_err(|mut error| {
-                let reason = error.message;
-                error.message = format!("cannot use Python function '{name}' ({path}): {reason}");
-                error.position = None;
-                error.at(name)
-            })?)
+            let subject = format!("cannot use Python function '{name}' ({path})");
+            let loaded = load(context, &key.name, path);
+            Arc::new(loaded.map_err(|error| error.unlocated().about(subject).at(name))?)
         }
     };
     let mut callee = Callee::new(signature, name.span().start, context.owner.is_none());

@@ -9,14 +9,15 @@ use weir_dataflow::types::{LogicalField, LogicalType};
 use super::analyze::{plain_arguments, read_arguments, resolve};
 use super::names;
 use crate::bind::expr::Analyzer;
-use crate::bind::scope::Scope;
+use crate::bind::scope::{Scope, name_columns};
 use crate::context::PlanContext;
 use crate::error::{Result, SqlError};
+use crate::parse::syntax::column_aliases;
 use crate::python::Signature;
 use crate::rel::expr::{column, type_of};
-use crate::rel::inputs::{as_input_ref, input_ref};
+use crate::rel::inputs::as_input_ref;
 use crate::rel::python::{Callee, Calls, ColumnCall, PythonOp, as_call};
-use crate::rel::{Column, Rel, RelOp, RelRef, constant, expr_schema, text};
+use crate::rel::{Column, Projection, Rel, RelOp, RelRef, constant, expr_schema, text};
 
 /// A call that is not yet applied to the relations in front of it.
 pub(in crate::bind) struct TableCall {
@@ -149,18 +150,8 @@ fn columns(function: &Signature, alias: Option<&TableAlias>) -> Result<Vec<Colum
         LogicalType::Row(fields) => fields.iter().map(|(name, it)| nullable(name, it)).collect(),
         _ => vec![nullable("f0", &function.result)],
     };
-    let names = alias.map_or(&[][..], |alias| &alias.columns);
-    if !names.is_empty() && names.len() != columns.len() {
-        return Err(SqlError::new(format!(
-            "the column alias list has {} names, but '{}' returns {} columns",
-            names.len(),
-            function.name(),
-            columns.len()
-        )));
-    }
-    for (column, name) in columns.iter_mut().zip(names) {
-        column.name.clone_from(&name.name.value);
-    }
+    let owner = format!("'{}' returns", function.name());
+    name_columns(&mut columns, &column_aliases(alias), &owner)?;
     Ok(columns)
 }
 
@@ -169,20 +160,19 @@ impl TableCall {
     pub fn apply(self, left: RelRef, outer: bool) -> Result<RelRef> {
         let width = left.columns.len();
         let schema = expr_schema(&left.columns)?;
-        let mut projection: Vec<Expr> = (0..width).map(input_ref).collect();
-        let mut columns = left.columns.clone();
+        let mut projection = Projection::of(&left);
         let mut arguments = Vec::with_capacity(self.arguments.len());
         for argument in self.arguments {
-            arguments.push(as_input_ref(&argument).unwrap_or(projection.len()));
+            arguments.push(as_input_ref(&argument).unwrap_or(projection.exprs.len()));
             if as_input_ref(&argument).is_none() {
                 let name = text::expr(&argument, &left.columns);
-                columns.push(column(&name, type_of(&argument, &schema)?));
-                projection.push(argument);
+                let field = type_of(&argument, &schema)?;
+                projection.push(argument, column(&name, field));
             }
         }
-        let computed = width..projection.len();
-        let input = Rel::calc(left, None, projection, columns.clone());
-        columns.extend(self.columns);
+        let computed = width..projection.exprs.len();
+        let input = projection.over(left);
+        let columns = [input.columns.clone(), self.columns].concat();
         let call = ColumnCall {
             function: self.function,
             arguments,
@@ -196,8 +186,5 @@ impl TableCall {
 
 fn without(rel: RelRef, dropped: std::ops::Range<usize>) -> RelRef {
     let kept = (0..rel.columns.len()).filter(|index| !dropped.contains(index));
-    let (projection, columns) = kept
-        .map(|at| (input_ref(at), rel.columns[at].clone()))
-        .unzip();
-    Rel::calc(rel, None, projection, columns)
+    Rel::select(rel, kept)
 }

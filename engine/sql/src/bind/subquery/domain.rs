@@ -16,7 +16,7 @@ use crate::bind::scope::Naming;
 use crate::context::PlanContext;
 use crate::error::{Result, SqlError};
 use crate::rel::expr::{self, binary};
-use crate::rel::inputs::{as_input_ref, collect_inputs, input_ref, replace_inputs};
+use crate::rel::inputs::{as_input_ref, input_ref, read_by, replace_inputs};
 use crate::rel::{Column, Rel, RelOp, RelRef, constant, extended};
 
 /// The distinct values of some outer columns.
@@ -32,9 +32,7 @@ impl Domain {
     /// For the outer columns in `wanted` and in `conditions`, which are over the outer columns ++ the subquery's.
     pub fn new(outer: &RelRef, conditions: &[Expr], mut wanted: BTreeSet<usize>) -> Self {
         let outside = outer.columns.len();
-        for condition in conditions {
-            collect_inputs(condition, &mut wanted);
-        }
+        wanted.extend(read_by(conditions));
         let columns: Vec<usize> = wanted.range(..outside).copied().collect();
         let (source, places) = origin(outer, columns.clone());
         let mut values: Vec<(Expr, Column)> = places
@@ -94,8 +92,7 @@ impl Domain {
             columns[first + place] = entry.column.clone();
         }
         *conditions = self.equalities(self.outside + first);
-        let projection = (0..columns.len()).map(input_ref).collect();
-        Ok((Rel::calc(rel, None, projection, columns), scope))
+        Ok((Rel::leading(rel, None, columns), scope))
     }
 
     /// Joins the outer rows with a column that is NULL unless a row of `rel` satisfies `conditions`, and returns the index of that column.

@@ -4,11 +4,11 @@
 //! 0, every other aggregate is NULL, and HAVING and the SELECT list are evaluated on these values. Every form of subquery reads that row
 //! through [`Sub::join_row`]. An uncorrelated aggregate emits the row itself.
 
-use datafusion_common::tree_node::{Transformed, TreeNode};
 use datafusion_common::{DFSchema, ScalarValue};
 use datafusion_expr::{Expr, Operator};
 use weir_dataflow::types::{LogicalField, LogicalType};
 use weir_expr::coerce::{KNOWN_AS, case};
+use weir_expr::tree;
 use weir_proto::v1::JoinKind;
 
 use super::domain::null_of;
@@ -19,7 +19,7 @@ use crate::error::{Result, SqlError};
 use crate::rel::expr::{self, column, literal_expr, type_of};
 use crate::rel::fold::fold;
 use crate::rel::inputs::{as_input_ref, input_ref, replace_inputs};
-use crate::rel::{Rel, RelOp, error, expr_schema, extended, python};
+use crate::rel::{Rel, RelOp, expr_schema, extended, python};
 
 /// The row of an aggregate over no rows.
 pub(in crate::bind) struct NoRows {
@@ -101,7 +101,7 @@ impl Sub {
             if as_input_ref(expr).is_some_and(counts) {
                 return Ok(Empty::Zero);
             }
-            let expr = without_collecting_aggregates(expr, &schema)?;
+            let expr = without_collecting_aggregates(expr, &schema);
             let value = replace_inputs(&expr, |index| row[index].clone());
             Ok(match fold(value, &outer) {
                 Expr::Literal(value, _) if value.is_null() => Empty::Null,
@@ -197,19 +197,13 @@ impl Sub {
 
 /// JSON and Python aggregates are functions over collected values. They have a result for no values, but in Flink a missing group is NULL.
 /// So is a variance, which would not be folded.
-fn without_collecting_aggregates(expr: &Expr, schema: &DFSchema) -> Result<Expr> {
-    let replaced = expr.clone().transform_down(|node| {
-        let is_aggregate = matches!(&node, Expr::ScalarFunction(call)
-            if matches!(call.func.name(), "__json_arrayagg" | "__json_objectagg" | KNOWN_AS))
-            || python::as_call(&node).is_some_and(|(callee, _)| callee.function.is_aggregate());
-        let null = || null_of(&column("", type_of(&node, schema).ok()?)).ok();
-        Ok(match is_aggregate.then(null).flatten() {
-            Some(null) => Transformed::yes(null),
-            None => Transformed::no(node),
-        })
-    });
-    let replaced = replaced.map_err(|error| error::translate(&error))?;
-    Ok(replaced.data)
+fn without_collecting_aggregates(expr: &Expr, schema: &DFSchema) -> Expr {
+    tree::replace(expr.clone(), |node| {
+        let mut collecting = ["__json_arrayagg", "__json_objectagg", KNOWN_AS].into_iter();
+        let is_aggregate = collecting.any(|function| tree::is_call(node, function))
+            || python::as_call(node).is_some_and(|(callee, _)| callee.function.is_aggregate());
+        is_aggregate.then(|| null_of(&column("", type_of(node, schema).ok()?)).ok())?
+    })
 }
 
 fn zero() -> Expr {

@@ -50,7 +50,7 @@ impl Binder<'_> {
         &mut self,
         (mut left, mut right): (Named, Named),
         (on, right_is_fixed): (&ast::Expr, bool),
-        join: impl FnOnce(Named, Named) -> Result<Named>,
+        join: impl FnOnce(&mut Self, Named, Named) -> Result<Named>,
     ) -> Result<Named> {
         let (left_width, right_width) = (left.1.columns.len(), right.1.columns.len());
         // With the names of both inputs in sight, unknown and ambiguous names get the usual errors.
@@ -77,7 +77,7 @@ impl Binder<'_> {
             left.1.subqueries.push((written, moved));
         }
         let columns = (0..left_width).chain(first_right..first_right + right_width);
-        Ok(narrowed(join(left, right)?, columns.collect()))
+        Ok(narrowed(join(self, left, right)?, columns.collect()))
     }
 }
 

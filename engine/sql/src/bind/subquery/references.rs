@@ -11,6 +11,7 @@ use crate::bind::scope::Scope;
 use crate::bind::subqueries_of_groups::is_aggregate;
 use crate::context::PlanContext;
 use crate::error::{Result, SqlError};
+use crate::parse::syntax::is_over;
 use crate::visit::{self, Order};
 
 /// The dotted name that an expression consists of or starts with.
@@ -88,7 +89,7 @@ impl Calls {
     pub fn add(&mut self, context: &PlanContext<'_>, clause: &impl Visit) {
         visit::outside_queries(clause, |order, expr| {
             if order == Order::Before {
-                self.has_over |= matches!(expr, ast::Expr::Function(call) if call.over.is_some());
+                self.has_over |= is_over(expr);
                 if is_aggregate(context, expr) {
                     self.aggregates.push(expr.clone());
                 }
@@ -99,13 +100,8 @@ impl Calls {
     /// SQL assigns an aggregate over outer columns to the outer query.
     pub fn refuse_outer_aggregates(&self, inner: &Scope, outer: &Scope) -> Result<()> {
         for call in &self.aggregates {
-            let reads_inner = visit::expressions(call, |expr| {
-                match name(expr).is_some_and(|names| inner.resolve(&names).is_ok()) {
-                    true => ControlFlow::Break(()),
-                    false => ControlFlow::Continue(()),
-                }
-            });
-            if reads_inner.is_continue() && !outer_columns(call, inner, outer).is_empty() {
+            let is_inner = |expr: &_| name(expr).is_some_and(|names| inner.resolve(&names).is_ok());
+            if !visit::any(call, is_inner) && !outer_columns(call, inner, outer).is_empty() {
                 let what = "an aggregate in a subquery that reads only columns of the outer query";
                 return Err(SqlError::unsupported(what)
                     .at(call)

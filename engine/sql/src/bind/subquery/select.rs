@@ -8,7 +8,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use datafusion_expr::Expr;
-use sqlparser::ast::{self, GroupByExpr, Query, Select, SelectItem, SetExpr};
+use sqlparser::ast::{self, Query, Select, SetExpr};
 
 use super::domain::Domain;
 use super::references::{
@@ -19,13 +19,14 @@ use crate::bind::correlation::{
     Correlation, List, Mixed, is_by_equality, needs_outer_rows, reads, take_out,
 };
 use crate::bind::grouping_sets::{Grouping, empty_sets, is_no_key};
-use crate::bind::query::{Binder, project, qualify, refuse_select_clauses};
+use crate::bind::query::{Binder, group_by, project, qualify, refuse_having};
 use crate::bind::scope::Scope;
-use crate::bind::select_aggregate;
+use crate::bind::select_aggregate::{self, Parts};
 use crate::bind::select_list::{SelectExpr, SelectValue, expand};
 use crate::context::PlanContext;
 use crate::error::{Result, SqlError};
-use crate::rel::inputs::{collect_inputs, input_ref, replace_inputs};
+use crate::parse::syntax::item_expr;
+use crate::rel::inputs::{input_ref, read_by, replace_inputs};
 use crate::rel::keys::upsert_key;
 use crate::rel::{Label, Rel, RelRef, constant};
 use crate::{budget, visit};
@@ -102,7 +103,6 @@ impl Binder<'_> {
         list: List,
         correlation: Correlation,
     ) -> Result<Sub> {
-        refuse_select_clauses(select)?;
         let (mut selection, nested) = self.selection(select, outer, list)?;
         let mut named = selection.outer_columns(&outer.1);
         let is_grouped = selection.is_grouped();
@@ -144,10 +144,8 @@ impl Binder<'_> {
         for condition in deferred {
             selection.from = self.filter_with_subqueries(selection.from, condition)?;
         }
-        for item in selection.items.iter().filter(|_| !is_grouped) {
-            if let SelectValue::Written(written) = &item.expr {
-                selection.from = self.join_subqueries(selection.from, written)?;
-            }
+        for written in written_items(&selection.items).filter(|_| !is_grouped) {
+            selection.from = self.join_subqueries(selection.from, written)?;
         }
         selection.finish(self.context, &outer.0)
     }
@@ -159,13 +157,7 @@ impl Binder<'_> {
         outer: &Named,
         list: List,
     ) -> Result<(Selection, Vec<&'q ast::Expr>)> {
-        let group_by = match &written.group_by {
-            GroupByExpr::Expressions(keys, modifiers) if modifiers.is_empty() => keys.clone(),
-            GroupByExpr::Expressions(..) => {
-                return Err(SqlError::unsupported("GROUP BY ... WITH").at(written));
-            }
-            GroupByExpr::All(_) => return Err(SqlError::unsupported("GROUP BY ALL").at(written)),
-        };
+        let group_by = group_by(written)?.to_vec();
         let conditions = written.selection.iter().flat_map(conjuncts);
         let (nested, plain): (Vec<_>, Vec<_>) = conditions.partition(|it| has_subquery(it));
         let mut select = written.clone();
@@ -231,12 +223,17 @@ impl Selection {
 
     /// The SELECT as an aggregate with `keys` added to its GROUP BY.
     fn aggregate(&self, context: &PlanContext<'_>, keys: &[usize]) -> Result<Option<RelRef>> {
-        let (input, scope) = &self.from;
+        let (input, scope) = self.from.clone();
         let mut group_by = self.group_by.clone();
-        group_by.extend(keys.iter().map(|key| name_of(scope, *key)));
-        let having = self.select.having.as_ref();
-        let (items, select) = (&self.items, &self.select);
-        select_aggregate::plan(context, input, scope, items, &group_by, having, select)
+        group_by.extend(keys.iter().map(|key| name_of(&scope, *key)));
+        let parts = Parts {
+            input,
+            scope,
+            items: self.items.clone(),
+            group_by,
+            having: self.select.having.clone(),
+        };
+        select_aggregate::plan(context, &parts, &self.select)
     }
 
     /// Plans the SELECT list, followed by the inner columns that the conditions read.
@@ -244,11 +241,8 @@ impl Selection {
         let (width, outside) = (self.items.len(), outer.columns.len());
         let is_grouped = self.is_grouped();
         self.check(outside)?;
-        let mut used = BTreeSet::new();
         let mixed = self.mixed.iter().map(|item| &item.expr);
-        for expr in self.conditions.iter().chain(mixed) {
-            collect_inputs(expr, &mut used);
-        }
+        let used = read_by(self.conditions.iter().chain(mixed));
         let keys: Vec<usize> = used.range(outside..).map(|index| index - outside).collect();
         if !keys.is_empty() && !empty_sets(Grouping::of(&self.group_by)?.sets.as_deref()).is_empty()
         {
@@ -299,11 +293,8 @@ impl Selection {
     }
 
     fn check(&self, outside: usize) -> Result<()> {
-        if let Some(having) = &self.select.having
-            && !self.is_grouped()
-        {
-            let error = SqlError::new("HAVING requires GROUP BY or an aggregate function");
-            return Err(error.at(having));
+        if !self.is_grouped() {
+            refuse_having(&self.select)?;
         }
         let mut mixed = self.mixed.iter();
         let of_both = mixed.any(|item| reads(&item.expr, &|index| index >= outside));
@@ -330,10 +321,7 @@ impl Selection {
 
     /// An OVER window sees only the rows that belong to one outer row.
     fn partition_windows(&mut self, outside: usize) {
-        let mut used = BTreeSet::new();
-        for condition in &self.conditions {
-            collect_inputs(condition, &mut used);
-        }
+        let used = read_by(&self.conditions);
         let keys: Vec<usize> = used.range(outside..).map(|index| index - outside).collect();
         let scope = &self.from.1;
         for window in &mut self.select.named_window {
@@ -341,13 +329,7 @@ impl Selection {
                 partition_by(window, &keys, scope);
             }
         }
-        let items = self
-            .items
-            .iter_mut()
-            .filter_map(|item| match &mut item.expr {
-                SelectValue::Written(written) => Some(written.as_mut()),
-                SelectValue::Column(_) => None,
-            });
+        let items = self.items.iter_mut().filter_map(SelectExpr::written_mut);
         for clause in items.chain(&mut self.select.qualify) {
             let _ = visit::expressions_mut(clause, |expr| {
                 if let ast::Expr::Function(call) = expr
@@ -362,17 +344,11 @@ impl Selection {
 }
 
 fn written_items(items: &[SelectExpr]) -> impl Iterator<Item = &ast::Expr> {
-    items.iter().filter_map(|item| match &item.expr {
-        SelectValue::Written(written) => Some(written.as_ref()),
-        SelectValue::Column(_) => None,
-    })
+    items.iter().filter_map(SelectExpr::written)
 }
 
 /// In the SELECT list or in HAVING.
 fn has_subquery_in_list(select: &Select) -> bool {
-    let items = select.projection.iter().filter_map(|item| match item {
-        SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. } => Some(expr),
-        _ => None,
-    });
+    let items = select.projection.iter().filter_map(item_expr);
     items.chain(&select.having).any(has_subquery)
 }

@@ -3,19 +3,19 @@
 use std::sync::Arc;
 
 use datafusion_expr::Expr;
-use sqlparser::ast::{self, GroupByExpr, Query, Select, SelectItem, SetExpr, TableAlias};
+use sqlparser::ast::{self, GroupByExpr, Query, Select, SetExpr, TableAlias};
 use weir_expr::coerce::case;
 
 use super::{Unnested, apply, ordinality, unnest};
 use crate::bind::expr::{Analyzer, coerce};
 use crate::bind::lateral::rename;
-use crate::bind::query::{refuse_query_clauses, refuse_select_clauses};
 use crate::bind::scope::Scope;
 use crate::bind::select_list::{SelectValue, expand};
 use crate::bind::subqueries_of_groups::is_aggregate;
 use crate::bind::subquery::has_subquery;
 use crate::context::PlanContext;
 use crate::error::Result;
+use crate::parse::syntax::{is_over, item_expr};
 use crate::rel::expr::{column, conjuncts};
 use crate::rel::inputs::{as_input_ref, input_ref, replace_inputs};
 use crate::rel::{Column, Rel, RelRef, expr_schema};
@@ -49,8 +49,6 @@ pub(in crate::bind) fn read(
     let Some((unnested, mut inner)) = unnest(context, factor, front).transpose()? else {
         return Ok(None);
     };
-    refuse_query_clauses(query)?;
-    refuse_select_clauses(select)?;
     inner.outer = Some(Arc::new(front.clone()));
     let (inside, outside) = (inner.columns.len(), front.columns.len());
     let moved = |expr: &Expr| {
@@ -98,16 +96,12 @@ fn row_by_row<'q>(context: &PlanContext<'_>, query: &'q Query) -> Option<&'q Sel
         || select.group_by != GroupByExpr::Expressions(Vec::new(), Vec::new())
         || select.having.is_some()
         || select.qualify.is_some();
-    let items = select.projection.iter().filter_map(|item| match item {
-        SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. } => Some(expr),
-        _ => None,
-    });
+    let items = select.projection.iter().filter_map(item_expr);
     let mut reads_other_rows = false;
     for clause in items.chain(&select.selection) {
         reads_other_rows |= has_subquery(clause);
         visit::outside_queries(clause, |_, expr| {
-            reads_other_rows |= is_aggregate(context, expr)
-                || matches!(expr, ast::Expr::Function(call) if call.over.is_some());
+            reads_other_rows |= is_aggregate(context, expr) || is_over(expr);
         });
     }
     (!has_other_clause && !reads_other_rows).then_some(select)

@@ -3,7 +3,7 @@
 //! The conditions come first, one Python condition at a time, so that no function sees a row that
 //! an earlier condition has excluded.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use datafusion_common::DFSchema;
 use datafusion_expr::Expr;
@@ -13,9 +13,9 @@ use super::round::{Round, Value};
 use crate::budget;
 use crate::error::{Result, SqlError};
 use crate::rel::expr::{column, conjunction, conjuncts, is_cheap, literal_expr, type_of};
-use crate::rel::inputs::{as_input_ref, collect_inputs, input_ref, is_identity, replace_inputs};
+use crate::rel::inputs::{as_input_ref, input_ref, is_identity, read_by, replace_inputs};
 use crate::rel::python::{Calls, ColumnCall, PythonOp, is_called, split_conditions};
-use crate::rel::{Column, Rel, RelOp, RelRef, expr_schema, text};
+use crate::rel::{Column, Projection, Rel, RelOp, RelRef, expr_schema, text};
 
 /// What is left to compute over the columns of `input`.
 struct Remainder {
@@ -81,10 +81,8 @@ fn next_round(rest: Remainder, kept: usize) -> Result<Remainder> {
     if round.values.is_empty() {
         return Err(SqlError::new("internal error: no Python call is ready"));
     }
-    let mut used: BTreeSet<usize> = (0..kept).collect();
-    for expr in conditions.iter().chain(&projection) {
-        collect_inputs(expr, &mut used);
-    }
+    let mut used = read_by(conditions.iter().chain(&projection));
+    used.extend(0..kept);
     let mut stage = Stage::new(&rest.input)?;
     let mut places = BTreeMap::new();
     for index in used.range(..width) {
@@ -104,8 +102,7 @@ fn next_round(rest: Remainder, kept: usize) -> Result<Remainder> {
 struct Stage<'a> {
     input: &'a RelRef,
     schema: DFSchema,
-    projection: Vec<Expr>,
-    columns: Vec<Column>,
+    projection: Projection,
 }
 
 impl<'a> Stage<'a> {
@@ -113,8 +110,7 @@ impl<'a> Stage<'a> {
         Ok(Self {
             input,
             schema: expr_schema(&input.columns)?,
-            projection: Vec::new(),
-            columns: Vec::new(),
+            projection: Projection::default(),
         })
     }
 
@@ -129,17 +125,16 @@ impl<'a> Stage<'a> {
             }
             _ => value,
         };
-        budget::spend(self.projection.len() / 8)?;
-        let known = self.projection.iter().position(|it| *it == value);
+        budget::spend(self.projection.exprs.len() / 8)?;
+        let known = self.projection.position(&value);
         if let Some(known) = known.filter(|_| !value.is_volatile()) {
             return Ok(known);
         }
-        self.columns.push(match as_input_ref(&value) {
+        let column = match as_input_ref(&value) {
             Some(index) => self.input.columns[index].clone(),
             None => column(&name, field),
-        });
-        self.projection.push(value);
-        Ok(self.columns.len() - 1)
+        };
+        Ok(self.projection.push(value, column))
     }
 
     /// The relation that has the values of a round, and their positions in it.
@@ -167,15 +162,16 @@ impl<'a> Stage<'a> {
             places.push(None);
         }
         // A batch without columns has no row count.
-        if self.columns.is_empty() {
+        if self.projection.exprs.is_empty() {
             self.column(literal_expr(true.into()), None)?;
         }
-        let mut result_places = self.columns.len()..;
+        let Projection { exprs, columns } = self.projection;
+        let mut result_places = columns.len()..;
         let places = places
             .into_iter()
             .filter_map(|place| place.or_else(|| result_places.next()));
         let places = places.collect();
-        let input = calc(self.input.clone(), filter, self.projection, self.columns);
+        let input = calc(self.input.clone(), filter, exprs, columns);
         Ok((with_results(input, calls, results), places))
     }
 }

@@ -5,9 +5,9 @@
 
 use std::sync::Arc;
 
-use datafusion_common::tree_node::{Transformed, TreeNode};
 use datafusion_expr::expr::ScalarFunction;
 use datafusion_expr::{BinaryExpr, Case, Expr, Operator};
+use weir_expr::tree;
 
 use crate::budget;
 use crate::python::Signature;
@@ -102,10 +102,7 @@ impl Round {
                 self.coalesce(call, path)
             }
             other => {
-                let mapped =
-                    other.map_children(|child| Ok(Transformed::yes(self.rewrite(child, path))));
-                // The closure never fails, so neither does the walk.
-                let node = mapped.map(|mapped| mapped.data).unwrap_or_default();
+                let node = tree::map_operands(other, |operand| self.rewrite(operand, path));
                 self.replace_call(node, path)
             }
         }

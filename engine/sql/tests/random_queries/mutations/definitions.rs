@@ -5,7 +5,7 @@ use rand::rngs::SmallRng;
 use rand::seq::{IndexedMutRandom, IndexedRandom, SliceRandom};
 use sqlparser::ast::{Ident, Select, SelectItem};
 use weir_dataflow::types::{LogicalField, LogicalType};
-use weir_sql::statement::{ColumnDefinition, ColumnDefinitionKind};
+use weir_sql::statement::{ColumnDefinition, ColumnKind};
 
 use super::clauses::{new_name, select_value};
 use super::joins::unnest;
@@ -85,7 +85,7 @@ fn source_columns<'a>(
         .iter_mut()
         .flat_map(|table| &mut table.columns);
     let mut columns = Vec::from_iter(columns.filter_map(|column| match &mut column.kind {
-        ColumnDefinitionKind::Physical(field) => Some((&column.name.value, field)),
+        ColumnKind::Physical(field) => Some((&column.name.value, field)),
         _ => None,
     }));
     columns.shuffle(random);
@@ -135,7 +135,7 @@ pub fn add_source_column(
     for table in &mut script.tables {
         table.columns.push(ColumnDefinition {
             name: Ident::new(&name),
-            kind: ColumnDefinitionKind::Physical(LogicalField::nullable(logical_type.clone())),
+            kind: ColumnKind::Physical(LogicalField::nullable(logical_type.clone())),
             comment: None,
         });
     }

@@ -10,7 +10,7 @@ use weir_common::problem::Problem;
 use weir_dataflow::schema::decode_schema;
 use weir_dataflow::types::LogicalField;
 use weir_proto::v1::{self, operator::Kind};
-use weir_sql::statement::{ColumnDefinitionKind, CreateTable, CreateView};
+use weir_sql::statement::{ColumnKind, CreateTable, CreateView};
 use weir_sql::{PlannedQuery, Session, Statement, StatementResult, parse_script, quoted_name};
 
 use super::super::{restore, session};
@@ -84,7 +84,7 @@ pub fn fields(table: &CreateTable) -> impl Iterator<Item = (&Ident, &LogicalFiel
         .columns
         .iter()
         .filter_map(|column| match &column.kind {
-            ColumnDefinitionKind::Physical(field) => Some((&column.name, field)),
+            ColumnKind::Physical(field) => Some((&column.name, field)),
             _ => None,
         })
 }
@@ -106,10 +106,10 @@ pub fn sibling(table: &CreateTable, format: &str) -> CreateTable {
 
 fn create_table(table: &CreateTable) -> String {
     let mut parts = Vec::from_iter(table.columns.iter().map(|column| match &column.kind {
-        ColumnDefinitionKind::Physical(field) | ColumnDefinitionKind::Metadata { field, .. } => {
+        ColumnKind::Physical(field) | ColumnKind::Metadata { field, .. } => {
             format!("{} {field}", column.name)
         }
-        ColumnDefinitionKind::Computed(expr) => format!("{} AS {}", column.name, print(&expr.tree)),
+        ColumnKind::Computed(expr) => format!("{} AS {}", column.name, print(&expr.tree)),
     }));
     if let Some(watermark) = &table.watermark {
         let expr = print(&watermark.expr.tree);
@@ -262,7 +262,7 @@ impl Script {
     pub fn each_expr(&mut self, visit: &mut dyn FnMut(&mut Expr)) {
         for table in &mut self.tables {
             for column in &mut table.columns {
-                if let ColumnDefinitionKind::Computed(expr) = &mut column.kind {
+                if let ColumnKind::Computed(expr) = &mut column.kind {
                     each_expr(&mut expr.tree, visit);
                 }
             }

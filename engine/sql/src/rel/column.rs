@@ -1,0 +1,79 @@
+//! The columns of relations, and their Arrow schemas.
+
+use std::borrow::Cow;
+
+use arrow::datatypes::Schema;
+use datafusion_common::DFSchema;
+use weir_dataflow::agg::SQUARED_DISTANCES;
+use weir_dataflow::types::LogicalField;
+
+use crate::budget;
+use crate::error::{Result, SqlError};
+
+/// A column of a relation.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct Column {
+    pub name: String,
+    pub field: LogicalField,
+    pub time: Option<TimeAttribute>,
+    pub label: Label,
+}
+
+impl Column {
+    /// The column as an ordinary value, which is no time attribute.
+    pub fn without_time(&self) -> Self {
+        let mut column = self.clone();
+        column.time = None;
+        column
+    }
+
+    /// The name in error messages. Generated names are part of UIDs, so they cannot change themselves.
+    pub fn shown(&self) -> Cow<'_, str> {
+        match (&self.label.0, self.name.as_str()) {
+            (Some(label), _) => label.into(),
+            (None, "$value" | "$array_agg") => "(SELECT ...)".into(),
+            (None, name) => name
+                .replace(SQUARED_DISTANCES, "SUM_OF_SQUARED_DEVIATIONS")
+                .into(),
+        }
+    }
+}
+
+/// What the query calls a column whose name is generated. It has no effect on a plan, so all labels are equal.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Label(pub Option<String>);
+
+impl PartialEq for Label {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+/// What makes a timestamp drive windows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TimeAttribute {
+    /// It has a watermark.
+    Rowtime,
+    /// PROCTIME()
+    Proctime,
+}
+
+/// The schema that expressions over these columns are typed and compiled against.
+pub(crate) fn expr_schema(columns: &[Column]) -> Result<DFSchema> {
+    budget::spend(columns.len())?;
+    let fields: Vec<_> = columns
+        .iter()
+        .enumerate()
+        .map(|(index, column)| column.field.to_field(&format!("#{index}")))
+        .collect();
+    DFSchema::try_from(Schema::new(fields)).map_err(SqlError::of)
+}
+
+/// The Arrow schema of rows with these columns.
+pub(crate) fn row_schema(columns: &[Column]) -> Schema {
+    let fields: Vec<_> = columns
+        .iter()
+        .map(|column| column.field.to_field(&column.name))
+        .collect();
+    Schema::new(fields)
+}
