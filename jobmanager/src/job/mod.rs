@@ -19,7 +19,6 @@ mod machine;
 mod pacing;
 pub mod placement;
 pub mod planning;
-
 mod probation;
 pub mod profile;
 pub mod programs;

@@ -1,7 +1,6 @@
 //! The requests that wait for an answer from a job. Pure.
 
 use tokio::sync::oneshot;
-
 use weir_proto::v1;
 
 use super::action::Output;
