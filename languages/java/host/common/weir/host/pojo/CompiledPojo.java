@@ -21,8 +21,8 @@ import org.slf4j.LoggerFactory;
 
 /**
  * Writes, reads and copies the instances of one class without reflection, in the format of Flink's
- * {@code PojoSerializer}. Null, subclasses and schemas with removed fields are left to Flink's own
- * code. Thread-safe.
+ * {@code PojoSerializer}. Flink's own code handles null, the header of a subclass, the methods that
+ * reuse an object, and schemas with removed fields or added record components. Thread-safe.
  */
 public final class CompiledPojo {
   /** The first byte of an instance that is neither null nor of a subclass. */
@@ -94,13 +94,14 @@ public final class CompiledPojo {
       MethodHandle start = start(type).asType(MethodType.genericMethodType(0));
       FieldChain chain = null;
       for (int index = 0; index < fields.size(); index++) {
-        MethodHandle getter = LOOKUP.unreflectGetter(fields.get(index)).asType(GETTER);
-        MethodHandle setter = setter(type, fields.get(index)).asType(SETTER);
+        Field field = fields.get(index);
+        MethodHandle getter = LOOKUP.unreflectGetter(field).asType(GETTER);
+        MethodHandle setter = setter(type, field).asType(SETTER);
         MethodHandle finish =
             type.isRecord() && index == fields.size() - 1
                 ? constructor(type).asSpreader(Object[].class, fields.size()).asType(GETTER)
                 : MethodHandles.identity(Object.class);
-        var link = new FieldChain.Link(chain, index, getter, setter, start, finish);
+        var link = new FieldChain.Link(chain, index, field, getter, setter, start, finish);
         Class<?> copy = LOOKUP.defineHiddenClassWithClassData(template, link, true).lookupClass();
         chain = (FieldChain) copy.getDeclaredConstructor().newInstance();
       }

@@ -1,6 +1,7 @@
 package weir.host.pojo;
 
 import java.lang.invoke.MethodHandle;
+import java.lang.reflect.Field;
 import org.apache.flink.api.common.typeutils.TypeSerializer;
 import org.apache.flink.core.memory.DataInputView;
 import org.apache.flink.core.memory.DataOutputView;
@@ -18,10 +19,18 @@ abstract class FieldChain {
   record Link(
       FieldChain previous,
       int index,
+      Field field,
       MethodHandle getter,
       MethodHandle setter,
       MethodHandle start,
-      MethodHandle finish) {}
+      MethodHandle finish) {
+    void checkNullable() {
+      if (field.getType().isPrimitive()) {
+        throw new IllegalArgumentException(
+            "The stored value of " + field + " is null. Declare the field with a boxed type.");
+      }
+    }
+  }
 
   abstract void write(Object pojo, TypeSerializer<Object>[] serializers, DataOutputView out)
       throws Throwable;

@@ -55,6 +55,9 @@ final class FieldTemplate extends FieldChain {
   }
 
   private static Object set(Object target, Object value) throws Throwable {
+    if (value == null) {
+      LINK.checkNullable();
+    }
     LINK.setter().invokeExact(target, value);
     return LINK.finish().invokeExact(target);
   }

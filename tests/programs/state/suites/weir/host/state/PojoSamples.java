@@ -45,10 +45,20 @@ public final class PojoSamples implements Supplier<List<String>> {
 
   public static class Registered extends Item {
     public byte extra = 3;
+
+    @Override
+    public String toString() {
+      return super.toString() + extra;
+    }
   }
 
   public static class Unregistered extends Item {
     public short extra = 4;
+
+    @Override
+    public String toString() {
+      return super.toString() + extra;
+    }
   }
 
   /** The components are not in alphabetical order, unlike the fields of a class. */
@@ -102,8 +112,14 @@ public final class PojoSamples implements Supplier<List<String>> {
     Item nameless = new Item();
     nameless.setName(null);
     nameless.count = 1000;
-    List<Item> items =
-        Arrays.asList(new Item(), nameless, null, new Registered(), new Unregistered());
+    nameless.id = 8;
+    Registered registered = new Registered();
+    registered.id = 9;
+    registered.extra = 5;
+    Unregistered unregistered = new Unregistered();
+    unregistered.id = 10;
+    unregistered.extra = 6;
+    List<Item> items = Arrays.asList(new Item(), nameless, null, registered, unregistered);
     items.forEach(item -> describe(serializer(Item.class), item));
     items.forEach(item -> describe(serializer(Base.class), item));
     describe(serializer(Order.class), new Order());

@@ -3,6 +3,7 @@ package weir.host.state;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertNotSame;
 import static org.junit.jupiter.api.Assertions.assertNull;
+import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.io.File;
@@ -66,6 +67,25 @@ class PojoTest {
   }
 
   @Test
+  void bothClassesAndRecordsAreWrittenByCompiledCode() throws Throwable {
+    Field[] value = {Probe.class.getField("value")};
+    Field[] probe = {Checked.class.getDeclaredField("probe")};
+    probe[0].setAccessible(true);
+    DataOutputSerializer out = new DataOutputSerializer(16);
+    assertTrue(CompiledPojo.of(Probe.class, value).write(integers(), new Probe(), out));
+    assertTrue(CompiledPojo.of(Checked.class, probe).write(null, new Checked(null), out));
+  }
+
+  @Test
+  void aStoredNullNamesItsPrimitiveField() {
+    DataInputDeserializer in = new DataInputDeserializer(new byte[] {2, 1});
+    TypeSerializer<Probe> serializer = serializer(Probe.class);
+    Exception error =
+        assertThrows(IllegalArgumentException.class, () -> serializer.deserialize(in));
+    assertTrue(error.getMessage().contains("Probe.value"), error.getMessage());
+  }
+
+  @Test
   void aCopySharesNothingThatIsMutable() {
     Order order = PojoSamples.order();
     Order copy = serializer(Order.class).copy(order);
@@ -96,6 +116,11 @@ class PojoTest {
       CompiledPojo.of(type, new Field[] {field});
       return new WeakReference<>(loader);
     }
+  }
+
+  @SuppressWarnings("unchecked")
+  private static TypeSerializer<Object>[] integers() {
+    return (TypeSerializer<Object>[]) new TypeSerializer<?>[] {serializer(Integer.class)};
   }
 
   private static <T> TypeSerializer<T> serializer(Class<T> type) {
