@@ -37,7 +37,7 @@ pub struct DiffArgs {
 pub async fn run(config: &Config, args: DiffArgs) -> anyhow::Result<()> {
     let options = v1::DiffOptions {
         records: args.records.unwrap_or(0),
-        duration_ms: millis(args.duration),
+        duration_ms: millis(args.duration.filter(|duration| !duration.is_zero())),
         shown_rows: args.rows.unwrap_or(0),
     };
     let submitted = deploy::submit(config, &args.deploy, Some(options)).await?;

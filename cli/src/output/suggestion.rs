@@ -10,15 +10,24 @@ const REPEATABLE: &str = "--class --config --dry-run --env --execute --flink --f
 /// Adds the `arguments` of this command that a suggested one needs.
 pub fn completed(message: String, problem: &Problem, arguments: &[String]) -> String {
     let message = with_arguments(message, problem, arguments);
-    let mut words = arguments.iter().flat_map(|word| word.splitn(2, '='));
-    match words.find(|word| *word == "--env").and(words.next()) {
-        Some(environment) => in_environment(message, problem, environment),
-        None => message,
+    let value_of = |flag: &str| {
+        // The arguments after `--` are a program's.
+        let own = arguments.iter().take_while(|word| *word != "--");
+        let mut words = own.flat_map(|word| word.splitn(2, '='));
+        words.find(|word| *word == flag).and(words.next())
+    };
+    let Some(environment) = value_of("--env") else {
+        return message;
+    };
+    let mut target = format!("--env {environment}");
+    if let Some(address) = value_of("--jobmanager").filter(|address| !address.contains('@')) {
+        target += &format!(" --jobmanager {}", shell_word(address));
     }
+    in_environment(message, problem, &target)
 }
 
 /// Without `--env`, a command would go to another cluster or application.
-fn in_environment(mut message: String, problem: &Problem, environment: &str) -> String {
+fn in_environment(mut message: String, problem: &Problem, target: &str) -> String {
     // The printed code has the shared definitions, and its name has the prefix.
     let redeploy = "restore the files of that version, and run `weir app deploy FILE --allow-non-restored-state`";
     for remedy in &problem.remedies {
@@ -28,7 +37,7 @@ fn in_environment(mut message: String, problem: &Problem, environment: &str) -> 
     }
     let complete = |rest: &str| match rest.split_once('`') {
         Some((command, rest)) if !command.contains("--env") => {
-            format!("`weir app {command} --env {environment}`{rest}")
+            format!("`weir app {command} {target}`{rest}")
         }
         _ => format!("`weir app {rest}"),
     };
@@ -96,6 +105,7 @@ mod tests {
         for arguments in [
             &["app", "deploy", "a.sql", "--property", "db.password=x"][..],
             &["app", "deploy", "a.jar", "--", "password"],
+            &["app", "deploy", "a.jar", "--", "--env=PASSWORD=x"],
             &["app", "deploy", "a.sql", "--from-snapshot", "monday"],
             &["app", "rollback", "top"],
             &["app"],
@@ -112,6 +122,10 @@ mod tests {
         assert_eq!(
             suggestion(&["app", "deploy", "a.yaml", "--env", "prod"]),
             "no; run `weir app deploy a.yaml --env prod --backfill`"
+        );
+        assert_eq!(
+            suggestion(&["app", "start", "a", "--env=prod", "--jobmanager=b:1"]),
+            "no; run `weir app deploy --backfill --env prod --jobmanager b:1`"
         );
         let problem = Problem::new(ErrorCode::IncompatibleState, "no")
             .with_remedy(

@@ -57,9 +57,9 @@ pub fn json(step: &Step) -> Value {
 pub fn text(project: &str, steps: &[Step]) -> String {
     let mut text = String::new();
     // A terminal shows the end of a long plan.
-    let mut shown = with_details(steps);
-    shown.sort_by_key(|(step, _)| step.action == Action::Refused);
-    for (step, details) in shown {
+    let mut shown = Vec::from_iter(steps);
+    shown.sort_by_key(|step| step.action == Action::Refused);
+    for (step, details) in with_details(shown) {
         text += &format!("{}\n", headline(step));
         text.extend(details.lines().map(|line| format!("  {line}\n")));
         text.push('\n');
@@ -110,7 +110,7 @@ fn summary(steps: &[Step]) -> String {
 }
 
 /// The steps that are worth showing, each with its lines. The diff of a shared definition appears once.
-fn with_details(steps: &[Step]) -> Vec<(&Step, String)> {
+fn with_details<'a>(steps: impl IntoIterator<Item = &'a Step>) -> Vec<(&'a Step, String)> {
     let hunks = |title: &str, diff: &str| match diff.trim_end() {
         "" => format!("{title}: only a masked secret differs"),
         diff => format!("{title}:\n{diff}"),
