@@ -12,7 +12,9 @@ use crate::target::{Target, Turn};
 struct Place {
     attempt: u64,
     target: Weak<Target>,
+    /// Later attempts take it over, unless the table has been replaced.
     turn: Weak<tokio::sync::Mutex<Turn>>,
+    table_uuid: String,
 }
 
 /// By job and sink. The lock of a place makes the other subtasks wait for the first.
@@ -38,12 +40,15 @@ pub(crate) fn target(
         return Ok(target);
     }
     let mut target = open()?;
-    target.turn = place.turn.upgrade().unwrap_or(target.turn);
+    let earlier = place.turn.upgrade();
+    let earlier = earlier.filter(|_| place.table_uuid == target.uuid);
+    target.turn = earlier.unwrap_or(target.turn);
     let target = Arc::new(target);
     *place = Place {
         attempt: info.attempt.0,
         target: Arc::downgrade(&target),
         turn: Arc::downgrade(&target.turn),
+        table_uuid: target.uuid.clone(),
     };
     Ok(target)
 }

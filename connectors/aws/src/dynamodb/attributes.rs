@@ -3,11 +3,9 @@
 use arrow::array::RecordBatch;
 use arrow::datatypes::{DataType, FieldRef, SchemaRef};
 use aws_sdk_dynamodb::types::AttributeValue;
-use aws_smithy_types::Blob;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use weir_connectors_formats::Decoder;
-use weir_connectors_formats::column::map_fields;
 use weir_connectors_formats::json::{JsonDecoder, JsonOptions};
 use weir_dataflow::{Error, Result};
 
@@ -37,8 +35,8 @@ impl ItemDecoder {
     /// # Errors
     /// For a value that the column's type can't hold; names the column.
     pub(super) fn decode(&mut self, table: &str, items: &[Item]) -> Result<RecordBatch> {
-        let rows = Vec::from_iter(items.iter().map(|item| row(self.schema.fields(), item)));
-        let records = Vec::from_iter(rows.iter().map(String::as_bytes));
+        let rows: Vec<Vec<u8>> = items.iter().map(|item| self.row(item)).collect();
+        let records: Vec<&[u8]> = rows.iter().map(Vec::as_slice).collect();
         let decoded = self.decoder.decode(&records);
         let decoded = decoded.map_err(|error| {
             Error::Data(format!(
@@ -48,57 +46,90 @@ impl ItemDecoder {
         })?;
         Ok(decoded.columns)
     }
+
+    fn row(&self, item: &Item) -> Vec<u8> {
+        let mut out = Vec::new();
+        write_fields(&mut out, self.schema.fields(), item);
+        out
+    }
 }
 
-fn string(text: &str) -> String {
-    serde_json::Value::from(text).to_string()
+fn write_text(out: &mut Vec<u8>, text: &str) {
+    out.extend_from_slice(serde_json::Value::from(text).to_string().as_bytes());
 }
 
-fn array(elements: impl Iterator<Item = String>) -> String {
-    format!("[{}]", Vec::from_iter(elements).join(","))
+fn write_fields(out: &mut Vec<u8>, fields: &[FieldRef], item: &Item) {
+    let present = fields.iter();
+    let present = present.filter_map(|field| Some((field, item.get(field.name())?)));
+    write_pairs(
+        out,
+        present.map(|(field, value)| (field.name(), value, field.data_type())),
+    );
 }
 
-fn object<'a>(members: impl Iterator<Item = (&'a String, String)>) -> String {
-    let members = members.map(|(name, value)| format!("{}:{value}", string(name)));
-    format!("{{{}}}", Vec::from_iter(members).join(","))
-}
-
-fn row(fields: &[FieldRef], item: &Item) -> String {
-    object(fields.iter().filter_map(|field| {
-        Some((
-            field.name(),
-            json(item.get(field.name())?, field.data_type()),
-        ))
-    }))
-}
-
-/// Text instead of `serde_json::Value`, which would round numbers.
-fn json(value: &AttributeValue, data_type: &DataType) -> String {
-    let base64 = |bytes: &Blob| string(&STANDARD.encode(bytes));
-    let inner = match data_type {
-        DataType::List(element) => element.data_type(),
-        DataType::Map(entries, _) => {
-            map_fields(entries).map_or(&DataType::Null, |(_, value)| value.data_type())
+fn write_pairs<'a>(
+    out: &mut Vec<u8>,
+    pairs: impl Iterator<Item = (&'a String, &'a AttributeValue, &'a DataType)>,
+) {
+    out.push(b'{');
+    for (place, (name, value, data_type)) in pairs.enumerate() {
+        if place > 0 {
+            out.push(b',');
         }
+        write_text(out, name);
+        out.push(b':');
+        write(out, value, data_type);
+    }
+    out.push(b'}');
+}
+
+fn write_list<T>(out: &mut Vec<u8>, values: &[T], write: impl Fn(&mut Vec<u8>, &T)) {
+    out.push(b'[');
+    for (place, value) in values.iter().enumerate() {
+        if place > 0 {
+            out.push(b',');
+        }
+        write(out, value);
+    }
+    out.push(b']');
+}
+
+fn write(out: &mut Vec<u8>, value: &AttributeValue, data_type: &DataType) {
+    let element = match data_type {
+        DataType::List(element) => element.data_type(),
         _ => &DataType::Null,
     };
     match (value, data_type) {
-        (AttributeValue::N(digits), DataType::Time32(_)) => string(&time(digits)),
-        (AttributeValue::N(digits), _) => digits.clone(),
-        (AttributeValue::S(text), _) => string(text),
-        (AttributeValue::Bool(value), _) => value.to_string(),
-        (AttributeValue::B(bytes), _) => base64(bytes),
-        (AttributeValue::L(values), _) => array(values.iter().map(|value| json(value, inner))),
-        (AttributeValue::Ss(texts), _) => array(texts.iter().map(|text| string(text))),
-        (AttributeValue::Ns(numbers), _) => array(numbers.iter().cloned()),
-        (AttributeValue::Bs(all), _) => array(all.iter().map(base64)),
-        (AttributeValue::M(values), DataType::Struct(fields)) => row(fields, values),
-        (AttributeValue::M(values), _) => object(
-            values
-                .iter()
-                .map(|(name, value)| (name, json(value, inner))),
-        ),
-        _ => "null".to_owned(),
+        (AttributeValue::N(digits), DataType::Time32(_)) => write_text(out, &time(digits)),
+        (AttributeValue::N(digits), _) => out.extend_from_slice(digits.as_bytes()),
+        (AttributeValue::S(text), _) => write_text(out, text),
+        (AttributeValue::Bool(value), _) => out.extend_from_slice(value.to_string().as_bytes()),
+        (AttributeValue::B(bytes), _) => write_text(out, &STANDARD.encode(bytes)),
+        (AttributeValue::L(values), _) => {
+            write_list(out, values, |out, value| write(out, value, element));
+        }
+        (AttributeValue::Ss(texts), _) => write_list(out, texts, |out, text| write_text(out, text)),
+        (AttributeValue::Ns(numbers), _) => {
+            write_list(out, numbers, |out, digits| out.extend(digits.as_bytes()));
+        }
+        (AttributeValue::Bs(all), _) => {
+            write_list(out, all, |out, bytes| {
+                write_text(out, &STANDARD.encode(bytes))
+            });
+        }
+        (AttributeValue::M(values), DataType::Struct(fields)) => write_fields(out, fields, values),
+        (AttributeValue::M(values), _) => {
+            let of_map = match data_type {
+                DataType::Map(entries, _) => match entries.data_type() {
+                    DataType::Struct(pair) if pair.len() == 2 => pair[1].data_type(),
+                    _ => &DataType::Null,
+                },
+                _ => &DataType::Null,
+            };
+            let pairs = values.iter().map(|(name, value)| (name, value, of_map));
+            write_pairs(out, pairs);
+        }
+        _ => out.extend_from_slice(b"null"),
     }
 }
 
