@@ -7,9 +7,8 @@ use weir_common::problem::ErrorCode;
 use weir_proto::v1;
 use weir_proto::v1::java_answer::Result as Answer;
 
-use crate::connections::unchecked;
 use crate::context::{Candidate, Context};
-use crate::error::{Error, Result};
+use crate::error::{Error, Result, unchecked};
 use crate::files::StoredFiles;
 use crate::version::Previous;
 

@@ -12,7 +12,7 @@ use weir_proto::v1::operator::Kind;
 
 use crate::cdc;
 use crate::context::Candidate;
-use crate::error::{Error, Result};
+use crate::error::{Error, Result, unchecked};
 use crate::version::Planned;
 
 /// Which results refuse a deployment.
@@ -228,14 +228,6 @@ fn tables(graph: &v1::JobGraph) -> Vec<v1::TableUse> {
         _ => None,
     });
     tables.collect()
-}
-
-pub fn unchecked(table: String, reason: &Error) -> v1::TableConnection {
-    v1::TableConnection {
-        table,
-        error: format!("not checked: {reason}"),
-        ..Default::default()
-    }
 }
 
 /// A table that is used several times passes only if all of its uses do.

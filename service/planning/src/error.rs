@@ -7,6 +7,7 @@ use weir_application::spec::SpecError;
 use weir_common::problem::{ErrorCode, Problem};
 use weir_job::InvalidJob;
 use weir_job::artifacts::CorruptArtifact;
+use weir_proto::v1;
 use weir_snapshot::SnapshotError;
 
 pub type Result<T> = std::result::Result<T, Error>;
@@ -111,5 +112,14 @@ impl From<Error> for Problem {
                 Self::new(ErrorCode::Internal, error.to_string())
             }
         }
+    }
+}
+
+/// The result of a connection check that `reason` has prevented.
+pub(crate) fn unchecked(table: String, reason: &Error) -> v1::TableConnection {
+    v1::TableConnection {
+        table,
+        error: format!("not checked: {reason}"),
+        ..Default::default()
     }
 }

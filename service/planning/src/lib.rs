@@ -26,6 +26,7 @@ mod sample;
 mod script;
 mod settings;
 mod source;
+mod start;
 pub mod state;
 pub mod storage;
 #[cfg(test)]
@@ -36,9 +37,10 @@ mod version;
 mod warnings;
 
 pub use error::{Error, Result};
-pub use plan::{Start, plan};
+pub use plan::plan;
 pub use script::properties;
 pub use source::Source;
+pub use start::Start;
 pub use state::check;
 pub use upgrade::{code_kind, describe_code, downgrade_ledger};
 pub use version::{Planned, Previous};

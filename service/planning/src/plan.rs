@@ -6,7 +6,6 @@ pub(crate) mod kept;
 use weir_application::reconcile::Refusal;
 use weir_application::spec::SpecError;
 use weir_job::rescale::Rescale;
-use weir_proto::v1;
 use weir_upgrade::is_same_plan;
 
 use crate::context::Candidate;
@@ -14,20 +13,9 @@ use crate::error::{Error, Result};
 use crate::program::Program;
 use crate::script::{Script, settings_of};
 use crate::source::Source;
+use crate::start::Start;
 use crate::state::State;
 use crate::version::{Planned, Previous};
-
-/// How the planned job is going to start.
-#[derive(Clone, Copy)]
-pub struct Start<'a> {
-    pub restore: &'a v1::Restore,
-    /// What `restore` stands for.
-    pub state: Option<&'a State>,
-    /// A Flink program's main() runs even if its inputs are those of the previous version.
-    pub reruns_main: bool,
-    /// A backfill replaces the state, so a script need not keep the operators of an earlier release.
-    pub is_backfill: bool,
-}
 
 /// Plans the code for the given state, and compares the plan with that of the previous version. The source gets its Java bundle.
 pub async fn plan(

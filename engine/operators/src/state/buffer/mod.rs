@@ -99,8 +99,10 @@ impl BufferTable {
         let Some(window) = self.windows.get(&key).filter(|it| it.has_doubled(slack)) else {
             return Ok(());
         };
-        // Stored rows are pruned, too, by deleting them and adding them again. Evicted ones are read only while there is room.
+        // Stored rows are pruned, too, by deleting them and adding them again. Evicted ones are read while there is room,
+        // or if they are few beside the window's cached ones, so that the last of many windows get their turn.
         let room = (state.budget() / 2).saturating_sub(self.bytes);
+        let room = room.max(8 * window.memory());
         let is_whole = match window.evicted_bytes() {
             0 => window.memory() <= limit,
             bytes => window.has_outgrown_pruning() && bytes <= room.min(limit),

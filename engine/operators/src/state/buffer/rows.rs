@@ -84,7 +84,7 @@ impl WindowRows {
 
     /// Whether so many rows are evicted that it pays to read and prune them.
     pub fn has_outgrown_pruning(&self) -> bool {
-        self.evicted_bytes / 4 >= self.fewest_bytes
+        self.evicted_bytes / 2 >= self.fewest_bytes
     }
 
     /// Replaces the rows that no snapshot has by what `keep` selects. A result of more than `bytes` is not pruned again, because
