@@ -286,7 +286,7 @@ impl PartialEq for Expression {
 pub struct LikeClause {
     /// The table that is copied.
     pub source: ObjectName,
-    /// In order.
+    /// The strategy for each feature that has one.
     pub rules: BTreeMap<LikeFeature, LikeStrategy>,
 }
 

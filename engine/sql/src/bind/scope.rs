@@ -48,7 +48,6 @@ pub(super) enum Naming {
 }
 
 impl ScopeColumn {
-    /// One without a name.
     /// A column that belongs to no table.
     pub fn new(column: Column, naming: Naming) -> Self {
         Self {

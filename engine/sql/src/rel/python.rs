@@ -52,7 +52,7 @@ impl Calls {
         }
     }
 
-    /// The same calls after the input's columns have moved.
+    /// All calls, to be changed.
     pub fn all_mut(&mut self) -> &mut [ColumnCall] {
         match self {
             Self::Scalar(calls) => calls,
