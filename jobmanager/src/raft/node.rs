@@ -97,13 +97,16 @@ pub enum NodeError {
     /// A peer has refused this member.
     #[error("{0}")]
     Expelled(String),
+    /// The panic's message is in the log.
+    #[error("the Raft thread panicked")]
+    Panicked,
 }
 
 /// The running node; owns its thread.
 pub struct RaftNode {
     input: Sender<Input>,
     /// Absent in a simulation.
-    thread: Option<JoinHandle<Result<(), String>>>,
+    thread: Option<JoinHandle<Result<(), NodeError>>>,
 }
 
 /// Who this member is.
@@ -170,15 +173,13 @@ impl RaftNode {
     }
 
     /// Ends the thread and waits for it. The error is why it ended by itself before.
-    pub fn stop(self) -> Result<(), String> {
+    pub fn stop(self) -> Result<(), NodeError> {
         // Blocking: the thread takes inputs all the time, so there is room soon; an ended one has hung up.
         let _ = futures::executor::block_on(self.input.send(Input::Stop));
         let Some(thread) = self.thread else {
             return Ok(());
         };
-        thread
-            .join()
-            .unwrap_or_else(|_| Err("the raft thread panicked".to_owned()))
+        thread.join().unwrap_or(Err(NodeError::Panicked))
     }
 }
 
@@ -218,7 +219,7 @@ struct Seat {
 }
 
 impl Seat {
-    async fn run(mut self) -> Result<(), String> {
+    async fn run(mut self) -> Result<(), NodeError> {
         // The status channel signals the end, so it stays open until the failure is stored.
         let (_status, failure) = (self.status.clone(), Arc::clone(&self.handle.failure));
         let result = match self.take().await {
@@ -226,9 +227,9 @@ impl Seat {
             Ok(false) => Ok(()),
             Err(error) => Err(error.into()),
         };
-        result.map_err(|error| {
+        result.inspect_err(|error| {
             tracing::error!("Raft stopped: {error}");
-            failure.get_or_init(|| error.to_string()).clone()
+            failure.get_or_init(|| error.to_string());
         })
     }
 

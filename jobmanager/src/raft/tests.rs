@@ -299,7 +299,7 @@ async fn members_are_added_and_removed_one_at_a_time() {
         .await
         .unwrap()
         .unwrap_err();
-    assert!(why.contains("removed"), "{why}");
+    assert!(why.to_string().contains("removed"), "{why}");
 
     let leader = *members.iter().find(|(_, member)| member.leads()).unwrap().0;
     let own = members[&leader].raft.change(Change::Remove(leader)).await;

@@ -62,7 +62,7 @@ async fn a_job_manager_stops_at_an_entry_that_it_cannot_apply() {
             assert_eq!(member.jobs(), 1);
             assert!(!member.leads());
             member.stop.cancel();
-            assert_eq!(member.node.stop(), Err(reason));
+            assert_eq!(member.node.stop().unwrap_err().to_string(), reason);
         }
     }
 }
