@@ -29,6 +29,8 @@ pub enum Rule {
     StartPosition,
     /// It lets a job continue after an error. Enabling the first one is harmless, because such an error would have failed the job.
     Tolerance,
+    /// It lets a sink continue without output that it has written. No change is harmless, because that output may be lost already.
+    LostOutput,
     /// A time to live. No change is harmless: state has expired that would have stayed, or will expire.
     Retention,
     /// It decides which rows are late, so it is harmless unless an operator waits for the watermark.

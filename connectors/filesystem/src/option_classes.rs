@@ -13,7 +13,7 @@ pub(crate) const OPTION_CLASSES: &[OptionClass] = &[
     OptionClass::read(Rule::Watermark, &["source.time-ordered-files=false"]),
     OptionClass::read(Rule::Tolerance, &["source.changed-files=report"]),
     OptionClass::write(Rule::Unproved, &["sink.overwrite"]),
-    OptionClass::write(Rule::Tolerance, &["sink.lost-files=fail"]),
+    OptionClass::write(Rule::LostOutput, &["sink.lost-files=fail"]),
     OptionClass::operational(&[
         "auto-compaction",
         "compaction.file-size",

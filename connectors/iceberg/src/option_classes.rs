@@ -33,7 +33,7 @@ pub(crate) const OPTION_CLASSES: &[OptionClass] = &[
             "write.upsert.enabled=false",
         ],
     ),
-    OptionClass::write(Rule::Tolerance, &["sink.lost-files=fail"]),
+    OptionClass::write(Rule::LostOutput, &["sink.lost-files=fail"]),
     OptionClass::write(Rule::FromNowOn, &["sink.dropped-columns=fail"]),
     // Access to the catalog and the files.
     OptionClass::operational(&[

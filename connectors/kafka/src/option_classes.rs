@@ -24,7 +24,7 @@ pub(crate) const OPTION_CLASSES: &[OptionClass] = &[
             "sink.partitioner=default",
         ],
     ),
-    OptionClass::write(Rule::Tolerance, &["sink.lost-transactions=fail"]),
+    OptionClass::write(Rule::LostOutput, &["sink.lost-transactions=fail"]),
     // Only a fixed list of properties reaches the client.
     OptionClass::operational(&[
         "properties.*",

@@ -264,8 +264,10 @@ impl Entry<'_> {
             let connectors = self.history.connectors;
             let declared = connectors.declared_option(&sink.connector, sink.jar.is_some(), key);
             declared.is_some_and(|declared| {
-                declared.write.rule() == Some(Rule::Tolerance)
-                    && declared.default != Some(value.as_str())
+                matches!(
+                    declared.write.rule(),
+                    Some(Rule::Tolerance | Rule::LostOutput)
+                ) && declared.default != Some(value.as_str())
             })
         };
         operator.dead_letters() != v1::DeadLetters::Unspecified

@@ -155,6 +155,12 @@ mod tests {
     }
 
     #[test]
+    fn accepting_lost_output_is_not_harmless() {
+        let accepted = [("option 'sink.lost-files'", Rule::LostOutput, "ignore")];
+        assert!(is_harmless(&accepted, &accepted) && !is_harmless(&[], &accepted));
+    }
+
+    #[test]
     fn only_the_first_tolerance_is_harmless() {
         let [first, second] =
             ["option 'a'", "option 'b'"].map(|name| (name, Rule::Tolerance, "true"));
