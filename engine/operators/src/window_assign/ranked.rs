@@ -20,8 +20,6 @@ use crate::window::is_complete;
 use crate::window_rank::ranking::Ranking;
 
 const HELD_MS: i64 = 1000;
-/// After idleness, downstream watermarks ignore this subtask until its own has caught up. For this long, no row waits.
-const CATCHING_UP_MS: i64 = 10_000;
 /// Waiting rows are ranked again with every batch.
 const HELD_ROWS: usize = 1024;
 const HELD_BYTES: usize = 1 << 20;
@@ -36,8 +34,10 @@ pub(super) struct RankedAssigner {
     held: Option<Held>,
     /// By the clock. After a restore, any row may be late until the first watermark.
     watermark_ms: i64,
-    /// When rows may wait again. `None` while the input is idle.
-    holds_from_ms: Option<i64>,
+    is_only_subtask: bool,
+    /// After idleness, the Top-N follows the other subtasks' watermarks until this one's has caught up. Nothing here tells when
+    /// that is, and a row that waited could become late.
+    may_be_overtaken: bool,
 }
 
 struct Held {
@@ -99,7 +99,8 @@ impl RankedAssigner {
             selector: None,
             held: None,
             watermark_ms: i64::MIN,
-            holds_from_ms: Some(i64::MIN),
+            is_only_subtask: false,
+            may_be_overtaken: false,
         }
     }
 
@@ -130,6 +131,7 @@ impl Operator for RankedAssigner {
             output: context.output_schema.clone(),
         });
         self.watermark_ms = context.restored_at_ms.map_or(i64::MIN, |_| i64::MAX - 1);
+        self.is_only_subtask = context.info.parallelism == 1;
         self.assigner.open(context, state)
     }
 
@@ -141,9 +143,7 @@ impl Operator for RankedAssigner {
         let (rows, first_end_ms) =
             self.selector()?
                 .select(&batch, context.now_ms, self.watermark_ms)?;
-        let caught_up_ms = context.now_ms.saturating_add(CATCHING_UP_MS);
-        let holds = context.now_ms >= *self.holds_from_ms.get_or_insert(caught_up_ms);
-        let Some(first_end_ms) = first_end_ms.filter(|_| holds) else {
+        let Some(first_end_ms) = first_end_ms.filter(|_| !self.may_be_overtaken) else {
             return self.assigner.process(0, rows, context);
         };
         self.held = Some(Held {
@@ -181,7 +181,7 @@ impl Operator for RankedAssigner {
     }
 
     fn idle(&mut self, context: &mut Context<'_>) -> Result<()> {
-        self.holds_from_ms = None;
+        self.may_be_overtaken = !self.is_only_subtask;
         self.emit_all(context)
     }
 
@@ -204,7 +204,7 @@ mod tests {
     }
 
     /// Before the second largest `a` of each `k`.
-    fn open() -> Harness {
+    fn fixture() -> Fixture {
         let added = ["window_start", "window_end", "window_time"].map(|name| (name, TIME));
         let kind = v1::operator::Kind::WindowAssign(v1::WindowAssign {
             window: Some(v1::WindowSpec {
@@ -222,7 +222,7 @@ mod tests {
             }),
             ..Default::default()
         });
-        Fixture::new(kind, &[input()], side_by_side(&[input(), schema(&added)])).open()
+        Fixture::new(kind, &[input()], side_by_side(&[input(), schema(&added)]))
     }
 
     fn rows(rows: impl IntoIterator<Item = (i64, i64, i64)>) -> Batch {
@@ -245,7 +245,7 @@ mod tests {
     fn only_late_rows_and_the_first_of_those_with_the_same_windows_are_copied() {
         // Second 20 is in three windows, and second 23 in two of them. The oldest window of second 11 has ended.
         let timely = [(1, 0, 20), (2, 0, 21), (3, 0, 20), (0, 1, 20), (-1, 0, 23)];
-        let mut harness = open();
+        let mut harness = fixture().open();
         harness.watermark(12_000).unwrap();
         let late = (7..10).map(|a| (a, 0, 11));
         harness
@@ -265,7 +265,7 @@ mod tests {
             Harness::end,
         ];
         for release in releases {
-            let mut harness = open();
+            let mut harness = fixture().open();
             harness.tick(0).unwrap();
             for a in 0..100 {
                 harness.push(0, rows([(a, 0, 20)])).unwrap();
@@ -279,19 +279,24 @@ mod tests {
     }
 
     #[test]
-    fn no_row_waits_soon_after_idleness() {
-        let mut harness = open();
-        harness.idle().unwrap();
-        for (now_ms, a, expected) in [(50_000, 1, 1), (59_999, 2, 1), (60_000, 3, 0)] {
-            harness.tick(now_ms).unwrap();
-            harness.push(0, rows([(a, 0, 20)])).unwrap();
-            assert_eq!(copied(&mut harness).len(), expected);
+    fn after_idleness_rows_wait_only_in_the_only_subtask() {
+        for (parallelism, expected) in [(1, 0), (2, 1)] {
+            let fixture = fixture();
+            let context = fixture.context(0, parallelism);
+            let mut harness = Harness::open_with(fixture.operator(), context).unwrap();
+            harness.idle().unwrap();
+            for now_ms in [0, 3_600_000] {
+                harness.tick(now_ms).unwrap();
+                copied(&mut harness);
+                harness.push(0, rows([(1, 0, 20)])).unwrap();
+                assert_eq!(copied(&mut harness).len(), expected);
+            }
         }
     }
 
     #[test]
     fn many_rows_do_not_wait() {
-        let mut harness = open();
+        let mut harness = fixture().open();
         let keys = 0..=HELD_ROWS as i64;
         harness.push(0, rows(keys.map(|k| (k, k, 20)))).unwrap();
         assert_eq!(copied(&mut harness).len(), HELD_ROWS + 1);
