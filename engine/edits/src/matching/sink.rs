@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use weir_common::impact::Rule;
 use weir_dataflow::Result;
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
@@ -142,6 +143,9 @@ impl Check<'_> {
                     let consequence = format!("and at another location {UNWRITTEN}");
                     self.findings.object_to(doubt, &consequence);
                 }
+            } else if difference.has_rule(Rule::LostOutput) {
+                let reason = &difference.reason;
+                self.limit(&format!("may lack earlier output, because {reason}"));
             } else {
                 self.doubt(&difference.doubt(), self.is_updating);
             }

@@ -34,6 +34,11 @@ fn changed_parameters_are_named() {
                 ("'1 h'", "'2 h'"),
                 "expired state does not return",
             ),
+            (
+                "INSERT INTO log SELECT shop FROM sales",
+                ("'/log'", "'/log', 'sink.lost-files' = 'ignore'"),
+                "may lack earlier output",
+            ),
             (TOTALS, ("'eu:1'", "'moved:1'"), "may refer to other data"),
             (
                 TOTALS,
