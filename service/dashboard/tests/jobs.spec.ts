@@ -95,6 +95,15 @@ test("names the Kafka partition that holds back the watermark", { tag: "@long" }
     /partition 0Active02024-05-01 12:00:00\.0002 s/,
     /partition 2Active02024-05-01 12:00:02\.0000 ms/,
   ]);
+  await expect(page.getByText(/Waiting for .*partition 1\./)).toBeVisible();
+
+  try {
+    await producer.connect();
+    await producer.send({ topic, messages: [{ partition: 1, value: '{"ts": "2024-05-01 12:00:01"}' }] });
+  } finally {
+    await producer.disconnect();
+  }
+  await expect(page.getByText(/The lowest split is .*partition 0\./)).toBeVisible();
 });
 
 test("takes a savepoint of a plain job, rescales it and stops it", { tag: "@long" }, async ({ page, weir }) => {
@@ -180,6 +189,10 @@ test("a job's page agrees with its state after restarts", { tag: "@long" }, asyn
   await expect(totals).toHaveText(before);
   await page.getByRole("tab", { name: "Checkpoints" }).click();
   await expect(page.getByText("Only the retained checkpoints are known")).toBeVisible();
+
+  await page.goto(`${weir.url}/ui/jobs/${running}`);
+  await expect(page.getByText("Running", { exact: true }).first()).toBeVisible();
+  await expect(page.getByRole("note", { name: "Job restarting" })).toHaveCount(0);
 });
 
 test("the boxes of a graph grow with the browser's font size", { tag: "@long" }, async ({ page, weir }) => {

@@ -153,8 +153,17 @@ test.describe("in a time zone with daylight saving", () => {
 
     await editor.run("SELECT * FROM (VALUES (DATE '2026-03-06', 1), (DATE '2026-03-10', 5)) AS days (d, total)");
     await expect(editor.rows).toHaveCount(2);
+    // The axes are drawn on a canvas.
+    const drawn = await page.evaluateHandle(() => {
+      const texts: string[] = [];
+      CanvasRenderingContext2D.prototype.fillText = (text) => texts.push(text);
+      return texts;
+    });
     await page.getByText("Chart", { exact: true }).click();
     await chart.locator(".u-over").hover({ position: { x: 2, y: 20 } });
     await expect(chart).toHaveText("total12026-03-06");
+    const labels = await drawn.jsonValue();
+    expect(labels).toContain("2026-03-08");
+    expect(labels.filter((label) => label.includes(":"))).toEqual([]);
   });
 });

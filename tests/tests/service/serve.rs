@@ -213,3 +213,12 @@ fn children_keep_secrets_off_their_command_line_and_do_not_stay_orphans() -> any
     );
     Ok(())
 }
+
+#[test]
+fn a_port_for_the_task_managers_is_reported_as_ignored() -> anyhow::Result<()> {
+    let address = format!("127.0.0.1:{}", free_port());
+    let service = Service::with_conf(&[("taskmanager.bind", &address)])?;
+    let log = service.log_text();
+    assert!(log.contains("of taskmanager.bind is ignored"), "{log}");
+    Ok(())
+}
