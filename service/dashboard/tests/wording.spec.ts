@@ -1,6 +1,6 @@
 import { create } from "@bufbuild/protobuf";
 import { expect, test } from "@playwright/test";
-import { recordToSkip, withControls } from "../src/api/remedies";
+import { inDashboardTerms, recordToSkip, withControls } from "../src/api/remedies";
 import { versionMarks } from "../src/applications/versionMarks";
 import { describeTime, labelTimes } from "../src/components/timeLabels";
 import { SourceWatermarkSchema } from "../src/gen/weir/v1/api_pb";
@@ -10,6 +10,7 @@ import {
   ApplicationOperationSchema,
 } from "../src/gen/weir/v1/application_pb";
 import { SplitWatermarkSchema, WatermarkHold_Cause } from "../src/gen/weir/v1/control_pb";
+import { ErrorDetailSchema } from "../src/gen/weir/v1/error_pb";
 import { describeHold } from "../src/jobs/hold";
 
 test("commands and flags become controls", () => {
@@ -38,6 +39,12 @@ test("commands and flags become controls", () => {
   for (const kept of ["run `weir cluster recover`", "deploy it with `weir app deploy SCRIPT`", "near '--force x'"]) {
     expect(withControls(kept)).toBe(kept);
   }
+});
+
+test("a marked remedy becomes its control", () => {
+  const text = "use `autoscaling:` instead";
+  const detail = create(ErrorDetailSchema, { remedies: [{ action: "use-autoscaling", text }] });
+  expect(inDashboardTerms(`no; ${text}`, detail)).toBe('no; select "Autoscaling" instead');
 });
 
 test("the record to skip is read from the last command, without its quotes", () => {

@@ -26,6 +26,7 @@ const REMEDIES: Record<string, string> = {
   "choose-state": 'choose other state under "Start from"',
   "choose-version": 'choose one under "Version"',
   "use-savepoint": 'start from "A savepoint"',
+  "use-autoscaling": 'select "Autoscaling" instead',
   "list-snapshots": "the Snapshots tab",
   "list-versions": "the Versions tab",
   "list-jobs": "the Jobs page",
