@@ -19,6 +19,8 @@ const ROUNDS_MAX: u32 = 100;
 /// Failures in a row after which a replay is given up. One that may have written gets more tries.
 const REPLAY_FAILURES_MAX: u32 = 5;
 const WRITE_FAILURES_MAX: u32 = 10;
+/// Attempts to stop the running version. Each can take the step timeout.
+const STOPS_MAX: usize = 5;
 /// Failures are in a row unless they are this far apart.
 const FAILURES_APART_MS: i64 = 300_000;
 
@@ -275,10 +277,16 @@ impl<'a> Pass<'a> {
         let is_stuck =
             self.job_restarts() > progress.restarts || self.is_overdue(progress.step_started_ms);
         if is_stuck && self.job_state() != v1::JobState::Stopping {
+            let description = "replaying further, because the job did not stop at a checkpoint";
+            if self.draft.times_noted(progress.operation_id, description) + 1 >= STOPS_MAX {
+                let error = format!(
+                    "the running version did not stop at a checkpoint in {STOPS_MAX} attempts; remove the cause of its slow or failing checkpoints, and repeat the backfill"
+                );
+                return self.abandon(progress, &failure(error));
+            }
             if let Some(replay) = &mut self.draft.state.replay {
                 replay.steady_since_ms = 0;
             }
-            let description = "replaying further, because the job did not stop at a checkpoint";
             return self.enter(progress, Step::Replay, description);
         }
         let job_id = self.job_id();

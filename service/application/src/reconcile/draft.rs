@@ -115,6 +115,13 @@ impl Draft {
         });
     }
 
+    /// How often the operation's history shows a step.
+    pub fn times_noted(&self, id: u64, description: &str) -> usize {
+        let operation = self.operations.iter().find(|operation| operation.id == id);
+        let steps = operation.into_iter().flat_map(|operation| &operation.steps);
+        steps.filter(|step| step.description == description).count()
+    }
+
     /// Adds to the operation's error. The operation fails when it ends.
     pub fn add_error(&mut self, id: u64, error: &Problem) {
         self.edit(id, |operation| {

@@ -182,6 +182,18 @@ fn it_is_given_up_if_the_running_version_keeps_failing() {
 }
 
 #[test]
+fn it_is_given_up_if_the_running_version_takes_no_checkpoint() {
+    let mut world = World::running(1);
+    let id = begin(&mut world, Step::Replay);
+    world.jobs[0].code = Code::Hanging;
+    world.run_until(|world| world.state().queue.is_empty());
+    let error = &world.record().operation(id).unwrap().error;
+    assert!(error.contains("at a checkpoint in 5 attempts"), "{error}");
+    assert_eq!((world.state().version, world.outside.backfills), (1, 0));
+    assert!(world.state().job_active);
+}
+
+#[test]
 fn a_short_job_does_not_hide_an_interruption() {
     let job = |state: JobState, ended_ms| JobRecord {
         state: state.into(),
