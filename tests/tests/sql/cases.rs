@@ -14,7 +14,6 @@ fn check(name: &str) {
     if !tier::is_full() && is_refused_by(case, planning_error) {
         return;
     }
-    let runner = &Runner::for_case(case).unwrap();
     let mut modes = modes(case);
     if !tier::is_full() {
         // The last mode costs about three times as much, so the seed gives it to an eighth of the cases.
@@ -24,15 +23,17 @@ fn check(name: &str) {
         }
         modes.truncate(1);
     }
-    // The runs mostly wait, so they overlap.
-    let failures: Vec<String> = std::thread::scope(|scope| {
-        let start = |mode| scope.spawn(move || runner.check(case, mode));
-        let runs: Vec<_> = modes.into_iter().map(start).collect();
-        let results = runs.into_iter().map(|run| run.join().unwrap());
-        results.filter_map(Result::err).collect()
+    // The runs mostly wait, so they overlap. Those that use the catalog get a cluster each, or they would meet each other's tables.
+    std::thread::scope(|scope| {
+        for mode in modes {
+            scope.spawn(move || {
+                let runner = Runner::for_case(case).unwrap();
+                let result = runner.check(case, mode);
+                runner.assert_no_panic();
+                result.unwrap_or_else(|failure| panic!("{failure}"));
+            });
+        }
     });
-    runner.assert_no_panic();
-    assert!(failures.is_empty(), "{}", failures.concat());
 }
 
 /// Plans a script in this process, and returns its first error as the CLI prints it.
