@@ -56,7 +56,14 @@ pub async fn run(config: &Config, env: Option<&str>, command: AppCommand) -> any
         AppCommand::CancelBackfill(target) => backfill::cancel(scope.open(target).await?).await,
         AppCommand::Import(args) => notebook::import(config, args),
         AppCommand::List(cluster) => {
-            inspect::list(scope.connect(&cluster)?.0, cluster.format).await
+            let (api, project) = scope.connect(&cluster)?;
+            let is_shown = |application: &v1::ApplicationSummary| {
+                project.as_ref().is_none_or(|project| {
+                    (application.name).starts_with(&project.environment.full_name(""))
+                        && tags::check_owner(project, application).is_ok()
+                })
+            };
+            inspect::list(api, cluster.format, is_shown).await
         }
         AppCommand::Status(target) => inspect::status(scope.open(target).await?).await,
         AppCommand::Logs(named) => scope.run(named, inspect::logs).await,

@@ -10,9 +10,14 @@ use super::{backfill, text};
 use crate::args::OutputFormat;
 use crate::output::terminal::{Stream, notice, print, printable};
 
-pub async fn list(api: Api, format: OutputFormat) -> anyhow::Result<()> {
+pub async fn list(
+    api: Api,
+    format: OutputFormat,
+    is_shown: impl Fn(&v1::ApplicationSummary) -> bool,
+) -> anyhow::Result<()> {
     let request = v1::ListApplicationsRequest::default();
-    let applications = api.list_applications(request).await?.applications;
+    let mut applications = api.list_applications(request).await?.applications;
+    applications.retain(is_shown);
     let objects = applications.iter().map(json::summary);
     format.print_each(text::applications(&applications), objects)?;
     if applications.is_empty() && format == OutputFormat::Text {

@@ -317,6 +317,14 @@ fn an_environment_chooses_the_cluster_the_names_and_the_fields() {
     run("app status ttock").fine();
     run("app stop tock").fine();
     shop.expect_states(&["ttock READY 1"]);
+
+    assert!(run("app list").fine().contains("ttock"));
+    assert!(!shop.run("app list --env prod").fine().contains("ttock"));
+    std::fs::remove_file(shop.0.path("shop/apps/broken.yaml")).unwrap();
+    shop.remove("tock");
+    let stale = run("project plan --prune");
+    let entry = "environments.dev.applications.tock: the project has no such application; remove";
+    assert!(stale.err.contains(entry), "{stale:?}");
 }
 
 #[test]

@@ -77,9 +77,11 @@ pub fn check_environment(project: &Project, members: &Members) -> anyhow::Result
     for name in environment.applications.keys() {
         let exists = members.contains_key(&environment.full_name(name));
         let advice = suggestion(project, members, name);
+        let chosen = project.chosen.as_deref().unwrap_or_default();
         ensure!(
             exists,
-            "{path}: the project has no application '{name}'{advice}"
+            "{path}: environments.{chosen}.applications.{name}: the project has no such application; \
+             remove this entry, or correct its name{advice}"
         );
     }
     let names_of = |fields: &ApplicationFile| property_names(&fields.properties);

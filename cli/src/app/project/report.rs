@@ -50,6 +50,7 @@ pub fn json(step: &Step) -> Value {
     object["refusal"] = json!(step.refusal);
     if step.refusal.is_some() {
         object["verdict"] = "refused".into();
+        object["version"] = Value::Null;
     }
     object
 }
