@@ -342,6 +342,10 @@ impl<'a> Pass<'a> {
     pub(super) fn after_replay(&mut self, progress: &mut v1::OperationProgress) {
         debug_assert!(self.draft.state.replay.is_none());
         if self.draft.state.job_active {
+            // A stop for the switch may have arrived late. If it succeeds, the version has to start again.
+            if self.job_state() == v1::JobState::Stopping {
+                return;
+            }
             return self.fail(progress, &failure("the running version is unchanged"));
         }
         if self.draft.has_error(progress.operation_id) {

@@ -194,6 +194,21 @@ fn it_is_given_up_if_the_running_version_takes_no_checkpoint() {
 }
 
 #[test]
+fn a_job_that_stops_while_its_backfill_is_given_up_is_started_again() {
+    let mut world = World::running(1);
+    begin(&mut world, Step::Replay);
+    world.jobs[0].code = Code::Hanging;
+    world.run_until(|world| world.state().queue[0].step() == Step::Abandon);
+    world.jobs[0].record.set_state(JobState::Stopping);
+    world.run_until(|world| world.state().replay.is_none());
+    (0..100).for_each(|_| world.tick());
+    world.jobs[0].finish(&mut world.outside, world.now_ms);
+    let before = world.outside.committed;
+    world.run_until(|world| world.state().queue.is_empty() && world.outside.committed > before);
+    assert_eq!((world.state().version, world.outside.inexact), (1, 0));
+}
+
+#[test]
 fn a_short_job_does_not_hide_an_interruption() {
     let job = |state: JobState, ended_ms| JobRecord {
         state: state.into(),
