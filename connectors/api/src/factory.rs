@@ -78,6 +78,11 @@ pub trait ConnectorFactory: Sync {
         false
     }
 
+    /// Whether a table without a format can have UUID columns.
+    fn supports_uuid(&self) -> bool {
+        false
+    }
+
     /// What PARTITIONED BY means for its tables.
     fn partitioning(&self) -> Partitioning {
         Partitioning::Unsupported

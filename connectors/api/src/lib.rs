@@ -14,6 +14,7 @@ pub mod history;
 mod jar;
 mod job_access;
 pub mod latency;
+mod limited_types;
 pub mod location;
 mod lookup;
 mod option_class;
@@ -27,7 +28,6 @@ pub mod skipped_records;
 pub mod testing;
 mod throttle;
 mod unbuilt;
-mod variant;
 mod watermark_options;
 
 pub use connection::{CheckContext, Connection, ConnectionCheck};

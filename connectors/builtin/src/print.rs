@@ -43,6 +43,10 @@ impl ConnectorFactory for Factory {
         true
     }
 
+    fn supports_uuid(&self) -> bool {
+        true
+    }
+
     fn option_classes(&self) -> Vec<OptionClass> {
         option_classes::PRINT.to_vec()
     }
@@ -180,6 +184,7 @@ fn format_cell(out: &mut Vec<u8>, column: &Column<'_>, row: usize) {
         Cells::Binary(values) => format_list(out, *b"[]", values.value(row), |out, byte| {
             print::integer(out, *byte as i8)
         }),
+        Cells::Uuid(values) => print::uuid(out, values[row]),
         Cells::Date(values) => print::date(out, i64::from(values.value(row))),
         Cells::Time(values) => {
             print::java_time(out, values.value(row).into(), TimeUnit::Millisecond, false);

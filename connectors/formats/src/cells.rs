@@ -10,7 +10,7 @@ use arrow::datatypes::{
     Time32MillisecondType, TimeUnit, TimestampMicrosecondType, TimestampMillisecondType,
     TimestampNanosecondType, TimestampSecondType,
 };
-use weir_dataflow::{Error, Result, variant};
+use weir_dataflow::{Error, Result, uuids, variant};
 
 use super::print;
 
@@ -23,6 +23,7 @@ pub enum Cells<'a> {
     Decimal(&'a PrimitiveArray<Decimal128Type>, i8),
     Text(&'a GenericStringArray<i32>),
     Binary(&'a BinaryArray),
+    Uuid(&'a [uuids::Value]),
     Date(&'a PrimitiveArray<Date32Type>),
     Time(&'a PrimitiveArray<Time32MillisecondType>),
     /// Values, unit, whether it is a TIMESTAMP_LTZ.
@@ -115,6 +116,7 @@ impl Cells<'_> {
             Self::Decimal(values, scale) => print::decimal_plain(out, values.value(row), *scale),
             Self::Text(values) => out.extend_from_slice(values.value(row).as_bytes()),
             Self::Binary(values) => print::base64(out, values.value(row)),
+            Self::Uuid(values) => print::uuid(out, values[row]),
             Self::Date(values) => print::date(out, i64::from(values.value(row))),
             Self::Time(values) => {
                 let ms = values.value(row).unsigned_abs();
@@ -143,6 +145,7 @@ impl<'a> Cells<'a> {
             DataType::Decimal128(_, scale) => Self::Decimal(array.as_primitive(), *scale),
             DataType::Utf8 => Self::Text(array.as_string()),
             DataType::Binary => Self::Binary(array.as_binary()),
+            DataType::FixedSizeBinary(uuids::WIDTH) => Self::Uuid(uuids::values(array)),
             DataType::Date32 => Self::Date(array.as_primitive()),
             DataType::Time32(TimeUnit::Millisecond) => Self::Time(array.as_primitive()),
             DataType::Timestamp(unit, zone) => {

@@ -7,8 +7,8 @@ use ahash::AHashMap;
 use arrow::array::BooleanBufferBuilder;
 use arrow::array::GenericByteArray;
 use arrow::array::{
-    ArrayRef, BooleanArray, Decimal128Array, Float32Array, Float64Array, Int8Array, Int16Array,
-    Int32Array, Int64Array, ListArray, MapArray, NullArray, StructArray,
+    ArrayRef, BooleanArray, Decimal128Array, FixedSizeBinaryArray, Float32Array, Float64Array,
+    Int8Array, Int16Array, Int32Array, Int64Array, ListArray, MapArray, NullArray, StructArray,
 };
 use arrow::buffer::ScalarBuffer;
 use arrow::buffer::{Buffer, NullBuffer, OffsetBuffer};
@@ -16,7 +16,7 @@ use arrow::datatypes::ArrowNativeType;
 use arrow::datatypes::{BinaryType, ByteArrayType, Utf8Type};
 use arrow::datatypes::{DataType, Field, FieldRef, Fields, IntervalUnit, TimeUnit};
 use weir_connectors_api::history;
-use weir_dataflow::{Error, Result, variant};
+use weir_dataflow::{Error, Result, uuids, variant};
 
 use super::maps::without_duplicate_keys;
 use crate::conform::retagged;
@@ -97,6 +97,7 @@ pub enum Values {
     Decimal(Vec<i128>, u8, i8),
     Text(Texts),
     Binary(Texts),
+    Uuid(Vec<uuids::Value>),
     Date(Vec<i32>),
     Time(Vec<i32>),
     Timestamp(Vec<i64>, TimeUnit, bool),
@@ -142,6 +143,7 @@ impl Column {
             }
             DataType::Utf8 => Values::Text(Texts::new()),
             DataType::Binary => Values::Binary(Texts::new()),
+            DataType::FixedSizeBinary(uuids::WIDTH) => Values::Uuid(Vec::new()),
             DataType::Date32 => Values::Date(Vec::new()),
             DataType::Time32(TimeUnit::Millisecond) => Values::Time(Vec::new()),
             DataType::Timestamp(unit, zone) => Values::Timestamp(Vec::new(), *unit, zone.is_some()),
@@ -246,6 +248,7 @@ impl Column {
             Values::Float32(values) => values.push(0.0),
             Values::Float64(values) => values.push(0.0),
             Values::Decimal(values, ..) => values.push(0),
+            Values::Uuid(values) => values.push([0; uuids::BYTES]),
             Values::Text(texts) | Values::Binary(texts) => texts.end(),
             Values::List(offsets, element) => offsets.push(element.len() as i32),
             Values::Map(offsets, key, _) => offsets.push(key.len() as i32),
@@ -272,6 +275,7 @@ impl Column {
             Values::Float32(values) => values.truncate(length),
             Values::Float64(values) => values.truncate(length),
             Values::Decimal(values, ..) => values.truncate(length),
+            Values::Uuid(values) => values.truncate(length),
             Values::Text(texts) | Values::Binary(texts) => texts.truncate(length),
             Values::List(offsets, element) => {
                 offsets.truncate(length + 1);
@@ -322,6 +326,10 @@ impl Column {
             Values::Decimal(values, ..) => {
                 let array = Decimal128Array::new(taken(values), nulls);
                 Arc::new(array.with_data_type(data_type.clone()))
+            }
+            Values::Uuid(values) => {
+                let bytes = Buffer::from_vec(taken_vec(values).into_flattened());
+                Arc::new(FixedSizeBinaryArray::try_new(uuids::WIDTH, bytes, nulls)?)
             }
             Values::Text(texts) => texts.finish::<Utf8Type>(nulls)?,
             Values::Binary(texts) => texts.finish::<BinaryType>(nulls)?,

@@ -1,11 +1,13 @@
 //! Values to texts, as Java writes them.
 
+use std::io::Write as _;
 use std::sync::LazyLock;
 
 use arrow::datatypes::TimeUnit;
 use base64::Engine as _;
 use base64::engine::Simd;
 use base64::engine::general_purpose::PAD;
+use weir_dataflow::uuids;
 
 static BASE64: LazyLock<Simd> = LazyLock::new(|| Simd::standard(PAD));
 
@@ -25,6 +27,12 @@ pub(crate) fn base64(out: &mut Vec<u8>, bytes: &[u8]) {
     out.resize(start + bytes.len().div_ceil(3) * 4, 0);
     // It fails only without enough room.
     let _ = BASE64.encode_slice(bytes, &mut out[start..]);
+}
+
+/// In the canonical form.
+pub fn uuid(out: &mut Vec<u8>, value: uuids::Value) {
+    // Writing to a vector cannot fail.
+    let _ = write!(out, "{}", uuids::text(value));
 }
 
 /// A whole number.

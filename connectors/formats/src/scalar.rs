@@ -8,6 +8,7 @@ use arrow::datatypes::TimeUnit;
 use base64::Engine as _;
 use base64::engine::general_purpose::{GeneralPurpose, PAD};
 use weir_common::convert::{self, Misfit, Rounding, trim};
+use weir_dataflow::uuids;
 
 pub(crate) use self::loss::is_finer;
 pub use self::loss::{Tolerance, fits_double};
@@ -175,6 +176,10 @@ fn append_converted(
                 return Err(Mismatch::Invalid);
             };
             bytes.push_with(|out| base64(text.as_bytes(), out))?;
+        }
+        Values::Uuid(values) => {
+            let value = uuids::parse(text).filter(|_| matches!(scalar, Scalar::Text(_)));
+            values.push(value.ok_or(Mismatch::Invalid)?);
         }
         Values::Null => {
             column.append_null();

@@ -30,6 +30,10 @@ impl ConnectorFactory for Iceberg {
         CONNECTOR
     }
 
+    fn supports_uuid(&self) -> bool {
+        true
+    }
+
     fn option_classes(&self) -> Vec<OptionClass> {
         [aws::OPTION_CLASSES, OPTION_CLASSES].concat()
     }

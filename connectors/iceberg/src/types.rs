@@ -92,6 +92,7 @@ impl Mapper<'_> {
             LogicalType::Char(_) | LogicalType::VarChar(_) => PrimitiveType::String,
             LogicalType::Binary(length) => PrimitiveType::Fixed(u64::from(*length)),
             LogicalType::VarBinary(_) => PrimitiveType::Binary,
+            LogicalType::Uuid => PrimitiveType::Uuid,
             LogicalType::Date => PrimitiveType::Date,
             LogicalType::Time(_) => PrimitiveType::Time,
             LogicalType::Timestamp(0..=6) => PrimitiveType::Timestamp,
@@ -137,6 +138,7 @@ pub(crate) fn fits(declared: &PrimitiveType, stored: &PrimitiveType) -> bool {
 /// The SQL type that has the same values.
 pub(crate) fn sql_type(stored: &PrimitiveType) -> Option<LogicalType> {
     match arrow_type(stored)? {
+        _ if *stored == PrimitiveType::Uuid => Some(LogicalType::Uuid),
         DataType::FixedSizeBinary(length) => Some(LogicalType::Binary(length.try_into().ok()?)),
         data_type => LogicalType::from_field(&Field::new("", data_type, true)),
     }

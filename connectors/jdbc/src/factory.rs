@@ -30,6 +30,10 @@ impl ConnectorFactory for Jdbc {
         "jdbc"
     }
 
+    fn supports_uuid(&self) -> bool {
+        true
+    }
+
     fn option_classes(&self) -> Vec<OptionClass> {
         OPTION_CLASSES.to_vec()
     }

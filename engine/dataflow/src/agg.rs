@@ -275,6 +275,7 @@ fn is_scalar(data_type: &DataType) -> bool {
                 | DataType::Decimal128(_, _)
                 | DataType::Utf8
                 | DataType::Binary
+                | DataType::FixedSizeBinary(crate::uuids::WIDTH)
                 | DataType::Date32
                 | DataType::Time32(TimeUnit::Millisecond)
                 | DataType::Timestamp(_, _)

@@ -13,6 +13,7 @@ use weir_common::key_group::hash_key;
 use crate::error::{Error, Result};
 use crate::nested::{self, Flat};
 use crate::types::LogicalType;
+use crate::uuids;
 
 mod decode;
 
@@ -248,6 +249,7 @@ fn is_key_type(data_type: &DataType) -> bool {
             | DataType::Decimal128(_, _)
             | DataType::Utf8
             | DataType::Binary
+            | DataType::FixedSizeBinary(uuids::WIDTH)
             | DataType::Date32
             | DataType::Time32(TimeUnit::Millisecond)
             | DataType::Timestamp(_, _)

@@ -28,6 +28,7 @@ pub mod state;
 pub mod stateful;
 pub mod testing;
 pub mod types;
+pub mod uuids;
 pub mod variant;
 pub mod waker;
 

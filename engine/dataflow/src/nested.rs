@@ -14,13 +14,28 @@ use arrow::buffer::{Buffer, NullBuffer, OffsetBuffer, ScalarBuffer};
 use arrow::datatypes::{DataType, FieldRef, Fields, Float32Type, Float64Type};
 
 use crate::error::{Error, Result};
+use crate::uuids;
 
-/// Whether values of this type are encoded here.
+/// Whether the type is ARRAY, MAP, MULTISET or ROW.
 pub fn is_nested(data_type: &DataType) -> bool {
     matches!(
         data_type,
         DataType::List(_) | DataType::Map(_, _) | DataType::Struct(_)
     )
+}
+
+/// Whether aggregates keep values of this type as the bytes of [`encode`]. Those of a UUID are in the order of its values.
+pub fn is_encoded(data_type: &DataType) -> bool {
+    is_nested(data_type) || uuids::is_uuid(data_type)
+}
+
+/// The bytes of each value, if the type is a number, a time or a UUID.
+#[inline]
+pub fn fixed_width(data_type: &DataType) -> Option<usize> {
+    match data_type {
+        DataType::FixedSizeBinary(uuids::WIDTH) => Some(uuids::BYTES),
+        other => other.primitive_width(),
+    }
 }
 
 /// The values of a column, one after the other: offsets (one more than rows) and bytes. A NULL has no bytes.
@@ -106,7 +121,7 @@ fn skip_element(bytes: &mut &[u8], data_type: &DataType) -> Result<()> {
         }
         DataType::Utf8 | DataType::Binary => take_length(bytes)?,
         DataType::Boolean => 1,
-        other => other.primitive_width().unwrap_or(0),
+        other => fixed_width(other).unwrap_or(0),
     };
     take(bytes, length).map(drop)
 }
@@ -189,12 +204,13 @@ impl Flat {
                 let values = array.as_primitive::<Float64Type>().values().iter();
                 Buffer::from_vec(values.map(normal).collect())
             }
+            DataType::FixedSizeBinary(_) => array.as_fixed_size_binary().values().clone(),
             _ => downcast_primitive_array!(
                 array => array.values().inner().clone(),
                 _ => return Err(broken()),
             ),
         };
-        let width = array.data_type().primitive_width().ok_or_else(broken)?;
+        let width = fixed_width(array.data_type()).ok_or_else(broken)?;
         Ok(Self::Fixed { width, bytes })
     }
 }
@@ -340,7 +356,7 @@ impl Builder {
             },
             DataType::Struct(fields) => Values::Row(children(fields)?),
             other => Values::Fixed {
-                width: other.primitive_width().ok_or_else(broken)?,
+                width: fixed_width(other).ok_or_else(broken)?,
                 bytes: Vec::new(),
             },
         };

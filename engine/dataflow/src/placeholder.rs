@@ -3,13 +3,15 @@
 use arrow::array::{Array, AsArray};
 use arrow::datatypes::{DataType, Int32Type, Int64Type};
 
-use crate::variant;
+use crate::{uuids, variant};
 
 /// What to do about a placeholder whose value is unknown.
 pub const ADVICE: &str =
     "set REPLICA IDENTITY FULL on the table in PostgreSQL, and have Debezium take a new snapshot";
 
 const TEXT: &str = "__debezium_unavailable_value";
+/// The only element of an array of UUIDs.
+const UUID: &str = "b68a35a7-17ad-35b3-af2a-ae46edb4545a";
 
 /// What a column of type STRING reads for text, JSON, bytes in Base64 and hex, a UUID, and the arrays and maps of these.
 const TEXTS: [&str; 10] = [
@@ -17,7 +19,7 @@ const TEXTS: [&str; 10] = [
     r#""__debezium_unavailable_value""#,
     "X19kZWJleml1bV91bmF2YWlsYWJsZV92YWx1ZQ==",
     "5f5f646562657a69756d5f756e617661696c61626c655f76616c7565",
-    "b68a35a7-17ad-35b3-af2a-ae46edb4545a",
+    UUID,
     r#"["__debezium_unavailable_value"]"#,
     r#"["X19kZWJleml1bV91bmF2YWlsYWJsZV92YWx1ZQ=="]"#,
     r#"["b68a35a7-17ad-35b3-af2a-ae46edb4545a"]"#,
@@ -43,6 +45,11 @@ pub fn rows(column: &dyn Array) -> Vec<usize> {
         DataType::Binary => {
             let bytes = column.as_binary::<i32>();
             find(column, |row| bytes.value(row) == TEXT.as_bytes())
+        }
+        DataType::FixedSizeBinary(uuids::WIDTH) => {
+            let values = uuids::values(column);
+            let placeholder = uuids::parse(UUID);
+            find(column, |row| Some(values[row]) == placeholder)
         }
         DataType::List(_) => {
             let lists = column.as_list::<i32>();

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use arrow::datatypes::{DataType, Field, Fields, IntervalUnit, TimeUnit};
 
-use crate::variant;
+use crate::{uuids, variant};
 
 /// Field metadata: SQL text of the type, where Arrow's type alone is not enough.
 pub const TYPE_KEY: &str = "weir.type";
@@ -65,6 +65,8 @@ pub enum LogicalType {
     Row(Vec<(String, LogicalField)>),
     /// VARIANT: any JSON value. See [`crate::variant`].
     Variant,
+    /// UUID. See [`crate::uuids`].
+    Uuid,
     /// The type of a bare NULL
     Null,
 }
@@ -136,21 +138,22 @@ impl LogicalType {
                 DataType::Struct(fields.collect())
             }
             Self::Variant => variant::data_type(),
+            Self::Uuid => DataType::FixedSizeBinary(uuids::WIDTH),
             Self::Null => DataType::Null,
         }
     }
 
-    /// Whether the type is VARIANT or has one nested in it.
-    pub fn has_variant(&self) -> bool {
+    /// Whether the type is `scalar` or has it nested in it.
+    pub fn contains(&self, scalar: &Self) -> bool {
         match self {
-            Self::Array(element) | Self::Multiset(element) => element.logical_type.has_variant(),
+            Self::Array(element) | Self::Multiset(element) => element.logical_type.contains(scalar),
             Self::Map(key, value) => {
-                key.logical_type.has_variant() || value.logical_type.has_variant()
+                key.logical_type.contains(scalar) || value.logical_type.contains(scalar)
             }
             Self::Row(fields) => fields
                 .iter()
-                .any(|(_, field)| field.logical_type.has_variant()),
-            other => *other == Self::Variant,
+                .any(|(_, field)| field.logical_type.contains(scalar)),
+            other => other == scalar,
         }
     }
 
@@ -184,6 +187,7 @@ impl LogicalType {
             DataType::Binary | DataType::LargeBinary | DataType::BinaryView => {
                 Self::VarBinary(u32::MAX)
             }
+            DataType::FixedSizeBinary(uuids::WIDTH) => Self::Uuid,
             DataType::Date32 => Self::Date,
             DataType::Time32(TimeUnit::Millisecond) => Self::Time(3),
             DataType::Timestamp(unit, zone) => {
@@ -320,6 +324,7 @@ impl fmt::Display for LogicalType {
                 f.write_str(">")
             }
             Self::Variant => f.write_str("VARIANT"),
+            Self::Uuid => f.write_str("UUID"),
             Self::Null => f.write_str("NULL"),
         }
     }
@@ -356,6 +361,7 @@ mod tests {
             LogicalType::TimestampLtz(5),
             LogicalType::Time(0),
             LogicalType::Variant,
+            LogicalType::Uuid,
             LogicalType::Array(Box::new(LogicalField::nullable(LogicalType::Char(3)))),
             LogicalType::Row(vec![(
                 "a".into(),

@@ -32,12 +32,6 @@ pub fn is_variant(data_type: &DataType) -> bool {
     matches!(data_type, DataType::Struct(fields) if *fields == *FIELDS)
 }
 
-/// Whether the type is VARIANT or has one nested in it.
-pub fn occurs_in(data_type: &DataType) -> bool {
-    let mut nested = children(data_type).iter();
-    is_variant(data_type) || nested.any(|field| occurs_in(field.data_type()))
-}
-
 fn children(data_type: &DataType) -> &[FieldRef] {
     match data_type {
         DataType::Struct(fields) => fields,
@@ -143,7 +137,7 @@ mod tests {
     fn a_row_with_the_same_field_is_not_a_variant() {
         let text = LogicalField::nullable(LogicalType::VarChar(u32::MAX));
         let row = LogicalType::Row(vec![("json".to_owned(), text)]);
-        assert!(!occurs_in(&row.to_arrow()));
+        assert!(!is_variant(&row.to_arrow()));
     }
 
     #[test]

@@ -116,7 +116,7 @@ fn bytes_of(array: &dyn Array, rows: Range<usize>) -> usize {
             let fields = array.as_struct().columns().iter();
             return fields.map(|field| bytes_of(field, rows.clone())).sum();
         }
-        fixed => return fixed.primitive_width().unwrap_or(1) * rows.len(),
+        fixed => return weir_dataflow::nested::fixed_width(fixed).unwrap_or(1) * rows.len(),
     };
     contents + size_of::<i32>() * rows.len()
 }

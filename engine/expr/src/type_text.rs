@@ -129,6 +129,7 @@ impl Reader<'_> {
             "TIMESTAMP" => LogicalType::Timestamp(precision(6)?),
             "TIMESTAMP_LTZ" => LogicalType::TimestampLtz(precision(6)?),
             "VARIANT" => LogicalType::Variant,
+            "UUID" => LogicalType::Uuid,
             "NULL" => LogicalType::Null,
             _ => return None,
         })

@@ -138,7 +138,7 @@ impl Growing {
             }
             Self::Bytes(values) => {
                 let values = std::mem::take(values);
-                if nested::is_nested(data_type) {
+                if nested::is_encoded(data_type) {
                     return nested::decode(values.iter().map(Option::as_deref), data_type);
                 }
                 let (mut offsets, mut bytes) = (vec![0i32], Vec::new());

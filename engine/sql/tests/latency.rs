@@ -141,7 +141,8 @@ fn every_clock_function_prevents_a_wait() {
         .iter()
         .map(|function| function.name());
     let clocks = names.filter(|name| {
-        weir_expr::functions::is_volatile(name) && !["RAND", "RAND_INTEGER", "UUID"].contains(name)
+        weir_expr::functions::is_volatile(name)
+            && !["RAND", "RAND_INTEGER", "UUID", "UUID_V4", "UUID_V7"].contains(name)
     });
     for name in clocks {
         let call = match name {

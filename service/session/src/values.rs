@@ -59,7 +59,7 @@ pub fn json(column: &ArrayRef, of: &LogicalType, zone: Zone) -> Values {
             },
         ),
         T::Variant => texts(column, of, zone),
-        T::Char(_) | T::VarChar(_) | T::Date => cast(|text| string(&text)),
+        T::Char(_) | T::VarChar(_) | T::Date | T::Uuid => cast(|text| string(&text)),
         T::Time(_) | T::Timestamp(_) => cast(|text| string(&iso_time(&text))),
         T::TimestampLtz(_) => cast(|text| string(&(iso_time(&text) + "Z"))),
         T::Binary(_) | T::VarBinary(_) => {

@@ -19,7 +19,7 @@ use itertools::Itertools;
 use weir_common::convert::{self, Misfit, Rounding};
 use weir_common::yaml::{Mistake, Node, Value};
 use weir_dataflow::types::LogicalType;
-use weir_dataflow::variant;
+use weir_dataflow::{uuids, variant};
 
 use crate::error::check_keys;
 
@@ -214,6 +214,10 @@ fn scalars(texts: Vec<Option<&str>>, data_type: &DataType) -> Result<ArrayRef, A
         DataType::Binary => {
             let bytes = texts.into_iter().map(|text| STANDARD.decode(text?).ok());
             Ok(Arc::new(bytes.collect::<BinaryArray>()))
+        }
+        DataType::FixedSizeBinary(_) => {
+            let values = texts.into_iter().map(|text| uuids::parse(text?));
+            Ok(uuids::column(values))
         }
         DataType::Timestamp(unit, _) => {
             let times = texts.into_iter().map(|text| {

@@ -12,7 +12,7 @@ use crate::description::{SinkDescription, SourceDescription};
 use crate::factory::{Options, Partitioning};
 use crate::job_access::{self, Direction, for_validation};
 use crate::unbuilt::refuse_unbuilt;
-use crate::{history, throttle, variant, watermark_options};
+use crate::{history, limited_types, throttle, watermark_options};
 
 impl ConnectorRegistry {
     /// Validates all options of a table that is read. `schema` has its physical and metadata
@@ -36,7 +36,7 @@ impl ConnectorRegistry {
             watermark_options::max_future_ms(&reader)?;
             watermark_options::advance_when_quiet_ms(&reader, source)?;
             self.check_partitions(connector, schema)?;
-            self.check_variants(connector, options, schema, primary_key)?;
+            self.check_types(connector, options, schema, primary_key)?;
             let has_history = history::check(&reader, source)?;
             let description = source.describe(reader, schema, primary_key)?;
             if has_history && (description.emits_updates || description.emits_upserts) {
@@ -66,7 +66,7 @@ impl ConnectorRegistry {
             let reader = self.reader(connector, options);
             throttle::rows_per_second(&reader)?;
             self.check_partitions(connector, schema)?;
-            self.check_variants(connector, options, schema, primary_key)?;
+            self.check_types(connector, options, schema, primary_key)?;
             sink.describe(reader, schema, primary_key)
         })
     }
@@ -87,7 +87,7 @@ impl ConnectorRegistry {
         for_validation(options, Direction::Read, |options| {
             let reader = self.reader(connector, options);
             let lookup = self.lookup(connector)?;
-            self.check_variants(connector, options, schema, &[])?;
+            self.check_types(connector, options, schema, &[])?;
             lookup.describe(reader, schema, keys)
         })
     }
@@ -183,16 +183,14 @@ impl ConnectorRegistry {
         }
     }
 
-    fn check_variants(
+    fn check_types(
         self,
         connector: &str,
         options: &Options,
         schema: &Schema,
         primary_key: &[u32],
     ) -> Result<()> {
-        let is_supported = self
-            .find(connector)
-            .is_some_and(|factory| factory.supports_variant());
-        variant::check(connector, is_supported, options, schema, primary_key)
+        let factory = self.find(connector);
+        limited_types::check(connector, factory, options, schema, primary_key)
     }
 }

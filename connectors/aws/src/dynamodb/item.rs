@@ -163,6 +163,7 @@ fn padded_attribute(
         }
         Cells::Text(values) => AttributeValue::S(values.value(row).to_owned()),
         Cells::Binary(values) => AttributeValue::B(Blob::new(values.value(row))),
+        Cells::Uuid(values) => AttributeValue::S(text(|out| print::uuid(out, values[row]))),
         Cells::Date(values) => {
             AttributeValue::S(text(|out| print::date(out, values.value(row).into())))
         }

@@ -247,11 +247,12 @@ fn random_rule(reader: &OptionReader<'_>, path: &str, field: &FieldRef) -> Resul
         | LogicalType::Map(..)
         | LogicalType::Multiset(_)
         | LogicalType::Row(_) => nested_rule(reader, path, field),
-        LogicalType::IntervalYearMonth | LogicalType::Variant | LogicalType::Null => {
-            Err(Error::Config(format!(
-                "datagen: '{path}' of type {logical} is not supported yet"
-            )))
-        }
+        LogicalType::IntervalYearMonth
+        | LogicalType::Variant
+        | LogicalType::Uuid
+        | LogicalType::Null => Err(Error::Config(format!(
+            "datagen: '{path}' of type {logical} is not supported yet"
+        ))),
     }
 }
 

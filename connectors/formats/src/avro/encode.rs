@@ -153,7 +153,11 @@ fn stored(field: &FieldRef, mapping: TimestampMapping) -> FieldRef {
         }
         other => other.clone(),
     };
-    Arc::new(Field::new(field.name(), of, field.is_nullable()))
+    let stored = Field::new(field.name(), of, field.is_nullable());
+    if weir_dataflow::uuids::is_uuid(field.data_type()) {
+        return Arc::new(stored.with_metadata([("logicalType".to_owned(), "uuid".to_owned())]));
+    }
+    Arc::new(stored)
 }
 
 fn internal(error: impl std::fmt::Display) -> Error {

@@ -131,6 +131,7 @@ impl Timestamps {
             LogicalType::Double => json!("double"),
             LogicalType::Char(_) | LogicalType::VarChar(_) => json!("string"),
             LogicalType::Binary(_) | LogicalType::VarBinary(_) => json!("bytes"),
+            LogicalType::Uuid => json!({"type": "string", "logicalType": "uuid"}),
             LogicalType::Date => json!({"type": "int", "logicalType": "date"}),
             LogicalType::Time(0..=3) => json!({"type": "int", "logicalType": "time-millis"}),
             LogicalType::Timestamp(precision) => self.timestamp(path, *precision, true)?,

@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, PrimitiveArray, make_array};
+use arrow::array::{
+    Array, ArrayRef, AsArray, BooleanArray, PrimitiveArray, StringArray, make_array,
+};
 use arrow::compute::{can_cast_types, cast};
 use arrow::datatypes::{
     ArrowPrimitiveType, DataType, Date32Type, Decimal128Type, Field, Float32Type, Float64Type,
@@ -10,6 +12,7 @@ use arrow::datatypes::{
 };
 use arrow::error::ArrowError;
 use weir_common::convert::{self, Rounding};
+use weir_dataflow::uuids;
 
 use super::{Misfit, Purpose, Rules, name_of, type_name};
 use crate::parse;
@@ -115,6 +118,12 @@ fn by_types(array: &ArrayRef, to: &DataType, rules: Rules) -> Converted {
         _ if from == to => Ok(Arc::clone(array)),
         _ if to.is_nested() => Err(Failure::Type),
         _ if from.is_string() => parsed(&cast(array, &Utf8)?, to, rules),
+        // Only on the side of the table does this layout mean UUID. In a file it can be any 16 bytes.
+        (FixedSizeBinary(uuids::WIDTH), Utf8) if rules.purpose == Purpose::Write => {
+            let values = uuids::iter(array.as_ref());
+            let texts = values.map(|value| Some(uuids::text(value?).to_string()));
+            Ok(Arc::new(texts.collect::<StringArray>()))
+        }
         (_, Utf8 | Binary | FixedSizeBinary(_)) if from.is_binary() => {
             checked(&cast(array, &Binary)?, to)
         }
@@ -243,6 +252,11 @@ fn parsed(array: &ArrayRef, to: &DataType, rules: Rules) -> Converted {
         DataType::Date32 if texts.iter().flatten().any(|text| text.contains(':')) => {
             let timestamps = DataType::Timestamp(TimeUnit::Microsecond, None);
             temporal(&checked(array, &timestamps)?, to)
+        }
+        DataType::FixedSizeBinary(uuids::WIDTH) if rules.purpose != Purpose::Write => {
+            let values = uuids::column(texts.iter().map(|text| uuids::parse(text?)));
+            let is_whole = values.null_count() == texts.null_count();
+            is_whole.then_some(values).ok_or(Failure::Value)
         }
         DataType::FixedSizeBinary(_) => checked(&cast(array, &DataType::Binary)?, to),
         _ => checked(array, to),

@@ -2,6 +2,7 @@
 //!
 //! A file is read from its first row, or from a row on; it is written as a whole and is none before [`ContainerWriter::finish`].
 
+mod annotations;
 mod avro;
 mod blocks;
 mod dictionaries;
@@ -23,6 +24,7 @@ use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
 use weir_dataflow::{Error, Result};
 
+pub use self::annotations::annotated_schema;
 pub use self::avro::AvroFiles;
 pub use self::parquet::ParquetFiles;
 pub use self::parquet_writer::ParquetWriter;

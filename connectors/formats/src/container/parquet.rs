@@ -15,11 +15,12 @@ use weir_common::limits::BATCH_ROWS;
 use weir_connectors_api::OptionReader;
 use weir_connectors_api::options::quoted;
 use weir_dataflow::types::LogicalType;
-use weir_dataflow::{Error, Result};
+use weir_dataflow::{Error, Result, uuids};
 
+use super::annotations::{annotated_schema, uuid_annotation};
 use super::parquet_reader::{FlinkZone, Reader, Selection, text};
 use super::parquet_writer::ParquetWriter;
-use super::{Rows, row_count, until_error};
+use super::{Rows, failed, row_count, until_error};
 use crate::conform::{self, Purpose, Rules};
 use crate::scalar::Tolerance;
 
@@ -135,7 +136,9 @@ impl ParquetFiles {
         let fields = stored(schema.fields(), &|own| self.written_unit(own));
         let schema: SchemaRef = Arc::new(Schema::new(fields));
         let properties = self.properties.as_ref().clone();
-        let options = ArrowWriterOptions::new();
+        let annotated = annotated_schema(&schema, &uuid_annotation);
+        let annotated = annotated.map_err(|error| failed("parquet", error))?;
+        let options = ArrowWriterOptions::new().with_parquet_schema(annotated);
         let mut writer = ParquetWriter::new(file, schema, properties, options, self.block_bytes);
         writer.is_local = self.is_utc == Some(false);
         Ok(Box::new(writer))
@@ -257,5 +260,9 @@ fn stored_field(field: &Field, name: &str, unit: &dyn Fn(TimeUnit) -> TimeUnit) 
         DataType::Timestamp(own, zone) => DataType::Timestamp(unit(*own), zone.clone()),
         other => other.clone(),
     };
-    Arc::new(Field::new(name, inner, field.is_nullable()))
+    Arc::new(uuids::labelled(Field::new(
+        name,
+        inner,
+        field.is_nullable(),
+    )))
 }

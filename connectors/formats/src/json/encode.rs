@@ -175,6 +175,7 @@ fn write_value(
         Cells::Binary(values) => {
             quoted_if(out, true, |out| print::base64(out, values.value(row)));
         }
+        Cells::Uuid(values) => quoted_if(out, true, |out| print::uuid(out, values[row])),
         Cells::Date(values) => {
             quoted_if(out, true, |out| {
                 print::date(out, i64::from(values.value(row)))

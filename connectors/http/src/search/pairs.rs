@@ -264,7 +264,7 @@ impl NewField {
     /// Returns `None` if the type does not determine the field.
     pub(super) fn of(column: &LogicalType) -> Option<Self> {
         Some(match column {
-            LogicalType::Null | LogicalType::Variant => return None,
+            LogicalType::Null | LogicalType::Variant | LogicalType::Uuid => return None,
             LogicalType::Array(element) => return Self::of(&element.logical_type),
             LogicalType::Row(_) | LogicalType::Map(..) | LogicalType::Multiset(_) => Self::object(),
             LogicalType::Boolean => Self::of_type("boolean", "boolean"),

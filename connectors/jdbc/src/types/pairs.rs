@@ -62,6 +62,7 @@ enum Family<'a> {
     Decimal,
     String,
     Bytes,
+    Uuid,
     Date,
     Time,
     Timestamp,
@@ -80,6 +81,7 @@ impl<'a> Family<'a> {
             Weir::Decimal(..) => Self::Decimal,
             Weir::Char(_) | Weir::VarChar(_) => Self::String,
             Weir::Binary(_) | Weir::VarBinary(_) => Self::Bytes,
+            Weir::Uuid => Self::Uuid,
             Weir::Date => Self::Date,
             Weir::Time(_) => Self::Time,
             Weir::Timestamp(_) => Self::Timestamp,
@@ -166,6 +168,7 @@ pub(crate) fn decoding(
             },
         ) => Decoding::Bits,
 
+        (Family::Uuid, Column::Uuid) => Decoding::Plain,
         (Bytes, Column::Bytes { .. }) => Decoding::Plain,
         (Bytes, Column::Bits { .. }) if is_mysql => Decoding::Plain,
 
@@ -333,6 +336,7 @@ pub(crate) fn encoding(
             })
         }
 
+        (Family::Uuid, Column::Uuid) => Encoding::Plain,
         (Bytes, Column::Bytes { fixed_length }) => Encoding::Bytes(*fixed_length),
         (String, Column::Bytes { fixed_length }) if is_mysql => Encoding::Bytes(*fixed_length),
         (Bytes, Column::Bits { .. }) if role == Role::Key && is_mysql => {

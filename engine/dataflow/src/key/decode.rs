@@ -97,7 +97,7 @@ impl KeyEncoder {
         match &self.types[index] {
             DataType::Null => Extent::Fixed(0),
             DataType::Boolean => Extent::Fixed(1),
-            other => match other.primitive_width() {
+            other => match nested::fixed_width(other) {
                 Some(width) => Extent::Fixed(width),
                 None if index + 1 == self.types.len() => Extent::Rest,
                 None => Extent::Prefixed,
@@ -157,7 +157,7 @@ impl Values<'_> {
             }
             nested if nested::is_nested(nested) => Self::Nested(Vec::with_capacity(rows)),
             fixed => {
-                let width = fixed.primitive_width().unwrap_or(1);
+                let width = nested::fixed_width(fixed).unwrap_or(1);
                 Self::Fixed(MutableBuffer::from_len_zeroed(rows * width))
             }
         }

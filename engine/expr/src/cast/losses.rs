@@ -76,7 +76,7 @@ pub(super) fn can_fail(from: &LogicalType, to: &LogicalType, excess: Excess) -> 
         _ if is_text(to) => decoded(from) != *from,
         _ if is_text(from) => !is_bytes(to),
         (_, T::Timestamp(7..) | T::TimestampLtz(7..)) => is_temporal(from),
-        (T::Double, T::Float) => true,
+        (T::Double, T::Float) | (_, T::Uuid) => true,
         (T::Float | T::Double, _) => is_exact(to),
         _ if is_exact(to) => can_overflow(from, to) || (excess != Excess::Cut && can_cut(from, to)),
         _ => parts(from, to).into_iter().any(|(from, to)| {

@@ -9,6 +9,7 @@ mod nested;
 mod number;
 pub(crate) mod temporal;
 mod text;
+mod uuid;
 
 use std::sync::Arc;
 
@@ -150,6 +151,7 @@ pub fn is_castable(from: &LogicalType, to: &LogicalType) -> bool {
         (T::Variant, _) => false,
         (_, T::Char(_) | T::VarChar(_)) => true,
         (_, T::Null) => false,
+        (T::Uuid, other) | (other, T::Uuid) => is_text(other) || uuid::fits_bytes(other),
         (T::Char(_) | T::VarChar(_), _) => {
             is_numeric(to) || is_temporal(to) || matches!(to, T::Boolean) || is_bytes(to)
         }
@@ -276,6 +278,8 @@ impl Casting {
         };
         let converted = match to {
             _ if is_text(to) => text::cast(array, from, to, *self),
+            T::Uuid => Ok(uuid::read(array)),
+            _ if *from == T::Uuid => Ok(uuid::to_bytes(array)),
             _ if is_text(from) => from_text::cast(array, to, self),
             _ if number::is_numeric_layout(from) && number::is_numeric_layout(to) => {
                 number::cast(array, from, to, self.excess)
@@ -301,6 +305,12 @@ impl Casting {
     /// The error for a value that does not fit.
     #[cold]
     fn refuse(&self, value: &ArrayRef, from: &LogicalType, to: &LogicalType) -> Result<ArrayRef> {
+        if is_bytes(from) && *to == T::Uuid {
+            let length = value.as_binary::<i32>().value_length(0);
+            return exec_err!(
+                "cannot cast {length} bytes to UUID, which has 16; use TRY_CAST to get NULL"
+            );
+        }
         if is_bytes(from) {
             return exec_err!(
                 "cannot cast bytes that are not valid UTF-8 to {to}; use DECODE with their \

@@ -10,7 +10,7 @@ use arrow::datatypes::{
 };
 use datafusion_common::{Result, exec_datafusion_err, exec_err};
 use weir_dataflow::types::{LogicalField, LogicalType};
-use weir_dataflow::variant;
+use weir_dataflow::{uuids, variant};
 
 use super::temporal::points;
 use super::{Casting, Excess, decoded, is_bytes};
@@ -146,6 +146,12 @@ fn writer<'a>(array: &'a dyn Array, from: &LogicalType, casting: Casting) -> Res
         T::IntervalYearMonth | T::IntervalDayTime => interval_writer(array, from),
         T::Array(_) | T::Map(..) | T::Multiset(_) | T::Row(_) => {
             nested_writer(array, from, casting)?
+        }
+        T::Uuid => {
+            let values = uuids::values(array);
+            Box::new(move |row, out| {
+                let _ = write!(out, "{}", uuids::text(values[row]));
+            })
         }
         T::Variant => {
             let texts = variant::texts(array).map_err(|error| exec_datafusion_err!("{error}"))?;

@@ -118,8 +118,10 @@ impl Coercer {
         };
         let mut args: Vec<_> = call.args.into_iter().map(literal).collect();
         let name = function.name();
-        if let ("JSON_VALUE" | "JSON_QUERY" | "JSON_EXISTS", Some(document)) =
-            (name, args.first_mut())
+        if let (
+            "JSON_VALUE" | "JSON_QUERY" | "JSON_EXISTS" | "JSON_LENGTH" | "JSON_TYPE",
+            Some(document),
+        ) = (name, args.first_mut())
             && type_of(document, schema)?.logical_type == LogicalType::Variant
         {
             *document = function_call("JSON_STRING", vec![std::mem::take(document)])?;
@@ -149,7 +151,7 @@ impl Coercer {
         let unit = arguments.first().and_then(Argument::text);
         let is_epoch =
             name == "EXTRACT" && unit.is_some_and(|unit| unit.eq_ignore_ascii_case("EPOCH"));
-        let finds_key = name == "ITEM"
+        let finds_key = matches!(name, "ITEM" | "MAP_CONTAINS_KEY")
             && matches!(
                 params.first(),
                 Some(LogicalType::Map(..) | LogicalType::Multiset(_))

@@ -51,7 +51,7 @@ pub fn is_interval(logical_type: &LogicalType) -> bool {
 /// # Errors
 /// If the type is or contains VARIANT.
 pub fn check_order(operation: &str, logical_type: &LogicalType) -> crate::Result<()> {
-    if logical_type.has_variant() {
+    if logical_type.contains(&T::Variant) {
         return Err(ExprError::Type(format!(
             "{operation} does not support the type {logical_type}, because VARIANT values have no \
              order; extract a value with JSON_VALUE"

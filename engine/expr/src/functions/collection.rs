@@ -14,7 +14,7 @@ use datafusion_common::{Result, exec_err, internal_err, plan_err};
 use std::cmp::Ordering;
 use weir_dataflow::types::{LogicalField, LogicalType};
 
-use super::call::{Call, numbers};
+use super::call::{Call, booleans, numbers};
 use super::elements::{Chosen, Distinct};
 use super::function::Function;
 use super::params::{Argument, Param, Returns};
@@ -73,6 +73,19 @@ pub(super) fn functions() -> Vec<Function> {
             from_arrays,
         )
         .strict(),
+        Function::new(
+            "MAP_FROM_ENTRIES",
+            &[Param::Array],
+            Returns::Rule(from_entries_type),
+            from_entries,
+        )
+        .fallible(),
+        Function::new(
+            "MAP_CONTAINS_KEY",
+            ITEM,
+            Returns::Rule(|arguments| map_parts(&arguments[0]).map(|_| T::Boolean)),
+            contains_key,
+        ),
     ]
 }
 
@@ -244,7 +257,21 @@ fn item(call: &Call) -> Result<ArrayRef> {
     }
 }
 
-fn map_item(map: &MapArray, (keys, is_constant): (&ArrayRef, bool)) -> Result<ArrayRef> {
+fn map_item(map: &MapArray, keys: (&ArrayRef, bool)) -> Result<ArrayRef> {
+    Ok(take(map.values(), &key_places(map, keys)?, None)?)
+}
+
+/// No map has the key NULL.
+fn contains_key(call: &Call) -> Result<ArrayRef> {
+    let maps = call.array(0)?;
+    let places = key_places(maps.as_map(), call.raw(1)?)?;
+    booleans(call.rows, |row| {
+        maps.is_valid(row).then(|| places.is_valid(row))
+    })
+}
+
+/// The entry that has each row's key.
+fn key_places(map: &MapArray, (keys, is_constant): (&ArrayRef, bool)) -> Result<UInt32Array> {
     let known = float::equality_keys(map.keys(), 0)?;
     let wanted = float::equality_keys(keys, known.len())?;
     let compare = make_comparator(&known, &wanted, SortOptions::default())?;
@@ -262,7 +289,7 @@ fn map_item(map: &MapArray, (keys, is_constant): (&ArrayRef, bool)) -> Result<Ar
             found.map(|place| place as u32)
         })
         .collect();
-    Ok(take(map.values(), &places, None)?)
+    Ok(places)
 }
 
 fn cardinality(call: &Call) -> Result<ArrayRef> {
@@ -385,6 +412,46 @@ fn from_arrays(call: &Call) -> Result<ArrayRef> {
     let values = take(values.values(), &UInt32Array::from(value_places), None)?;
     let offsets = OffsetBuffer::new(ScalarBuffer::from(offsets));
     map_array(&call.returns, offsets, keys, values, nulls)
+}
+
+fn from_entries_type(arguments: &[Argument]) -> Result<LogicalType> {
+    let given = &arguments[0].logical_type;
+    if let T::Array(entry) = given
+        && let T::Row(fields) = &entry.logical_type
+        && let [(_, key), (_, value)] = fields.as_slice()
+    {
+        let key = LogicalField::not_null(key.logical_type.clone());
+        return Ok(T::Map(Box::new(key), Box::new(value.clone())));
+    }
+    plan_err!("MAP_FROM_ENTRIES takes an array of rows with a key and a value, not {given}")
+}
+
+/// Of one key the last entry counts. NULL if an entry is.
+fn from_entries(call: &Call) -> Result<ArrayRef> {
+    let lists = call.array(0)?;
+    let lists = lists.as_list::<i32>();
+    let entries = lists.values().as_struct();
+    let keys = float::equality_keys(entries.column(0), 0)?;
+    let converter = RowConverter::new(vec![SortField::new(keys.data_type().clone())])?;
+    let comparable = converter.convert_columns(&[keys])?;
+    let mut seen = Distinct::new();
+    let chosen = Chosen::new(call.rows, |row, places| {
+        let range = element_range(lists.offsets(), row);
+        let is_whole = lists.is_valid(row) && range.clone().all(|place| entries.is_valid(place));
+        is_whole.then_some(())?;
+        seen.clear();
+        let start = places.len();
+        for place in range {
+            match seen.insert(comparable.row(place)) {
+                Some(first) => places[start + first] = place as u32,
+                None => places.push(place as u32),
+            }
+        }
+        Some(())
+    });
+    let keys = take(entries.column(0), &chosen.places, None)?;
+    let values = take(entries.column(1), &chosen.places, None)?;
+    map_array(&call.returns, chosen.offsets, keys, values, chosen.nulls)
 }
 
 /// The entries of all maps; of one key the last map's.

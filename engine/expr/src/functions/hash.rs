@@ -1,4 +1,4 @@
-//! Digests and encodings: MD5, SHA, base64, hex, binary; URLs; UUID.
+//! Digests and encodings: MD5, SHA, base64, hex, binary.
 
 use std::sync::Arc;
 
@@ -8,10 +8,8 @@ use base64::Engine as _;
 use base64::engine::general_purpose::PAD;
 use base64::engine::{DecodePaddingMode, Simd};
 use datafusion_common::{Result, exec_err, plan_err};
-use rand::RngExt as _;
 use sha2::Digest;
 use std::io::Write as _;
-use uuid::fmt::Hyphenated;
 use weir_dataflow::types::LogicalType;
 
 use super::call::{Call, extended, texts, try_texts};
@@ -47,9 +45,6 @@ pub(super) fn functions() -> Vec<Function> {
         .strict(),
         Function::new("UNHEX", &[Param::Text], BYTES, unhex),
         Function::new("BIN", &[Param::Integer], STRING, bin).strict(),
-        Function::new("UUID", &[], LogicalType::Char(36), uuid)
-            .volatile()
-            .never_null(),
     ]
 }
 
@@ -158,17 +153,6 @@ fn unhex(call: &Call) -> Result<ArrayRef> {
         }));
     }
     Ok(Arc::new(builder.finish()))
-}
-
-fn uuid(call: &Call) -> Result<ArrayRef> {
-    // `Uuid::new_v4` makes a system call each time. This generator is cryptographic too.
-    let mut random = rand::rng();
-    texts(call.rows, |_, out| {
-        let id = uuid::Builder::from_random_bytes(random.random()).into_uuid();
-        id.hyphenated()
-            .encode_lower(extended(out, Hyphenated::LENGTH));
-        Some(())
-    })
 }
 
 #[cfg(test)]

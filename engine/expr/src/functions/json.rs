@@ -24,7 +24,7 @@ use crate::{size, type_text};
 
 use LogicalType as T;
 
-const TOO_MUCH: &str = "the JSON path takes too much work or has too many results for this text; \
+pub(super) const TOO_MUCH: &str = "the JSON path takes too much work or has too many results for this text; \
                         use fewer wildcards and deep scans";
 
 const UNFIT_DEFAULT: &str = "the RETURNING type of JSON_VALUE cannot hold its DEFAULT; change the type, or CAST the DEFAULT";

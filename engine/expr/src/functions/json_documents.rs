@@ -36,6 +36,11 @@ thread_local! {
     static LAST: Cell<ColumnIndex> = Cell::default();
 }
 
+pub(super) fn parse_path(path: &str) -> Result<Path> {
+    Path::parse(path)
+        .map_err(|error| exec_datafusion_err!("invalid JSON path '{}': {error}", shortened(path)))
+}
+
 /// The first argument of a JSON function, with the path in the second.
 pub(super) struct Documents<'a> {
     texts: Text<'a>,
@@ -46,11 +51,7 @@ pub(super) struct Documents<'a> {
 impl<'a> Documents<'a> {
     pub fn new(call: &'a Call) -> Result<Self> {
         let texts = call.text(0)?;
-        let paths = Parsed::text(call.text(1)?, |path| {
-            Path::parse(path).map_err(|error| {
-                exec_datafusion_err!("invalid JSON path '{}': {error}", shortened(path))
-            })
-        })?;
+        let paths = Parsed::text(call.text(1)?, parse_path)?;
         let (array, _) = call.raw(0)?;
         let column = Arc::downgrade(array);
         let mut index = LAST.take();

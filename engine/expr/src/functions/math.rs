@@ -9,7 +9,7 @@ use datafusion_common::{Result, exec_err, plan_err};
 use rand::RngExt;
 use weir_dataflow::types::LogicalType;
 
-use super::call::{Call, get_or, numbers, try_numbers};
+use super::call::{Call, booleans, get_or, numbers, try_numbers};
 use super::function::{Function, Kernel};
 use super::integers::{self, Overflow, does_not_fit, narrow};
 use super::params::Returns::Rule;
@@ -60,6 +60,7 @@ pub(super) fn functions() -> Vec<Function> {
         Function::new("LOG", TWO_DOUBLES, T::Double, log)
             .optional(1)
             .strict(),
+        Function::new("IS_NAN", DOUBLE, T::Boolean, is_nan).strict(),
         Function::new("PI", &[], T::Double, |call| {
             constant(call, std::f64::consts::PI)
         })
@@ -107,6 +108,11 @@ pub(super) fn functions() -> Vec<Function> {
         .optional(1)
         .volatile(),
     ]
+}
+
+fn is_nan(call: &Call) -> Result<ArrayRef> {
+    let values = call.primitive::<Float64Type>(0)?;
+    booleans(call.rows, |row| Some(values.get(row)?.is_nan()))
 }
 
 fn unary(call: &Call, f: impl Fn(f64) -> f64) -> Result<ArrayRef> {

@@ -20,6 +20,7 @@ mod integers;
 mod json;
 mod json_build;
 mod json_documents;
+mod json_shape;
 mod json_write;
 mod like;
 mod math;
@@ -36,6 +37,8 @@ mod temporal_round;
 mod text_or_bytes;
 mod unit;
 mod url;
+mod utf8;
+mod uuid;
 mod variant;
 mod whole_buffer;
 
@@ -68,6 +71,7 @@ static ALL: LazyLock<Vec<Arc<ScalarUDF>>> = LazyLock::new(|| {
         integers::functions(),
         json::functions(),
         json_build::functions(),
+        json_shape::functions(),
         like::functions(),
         math::functions(),
         printf::functions(),
@@ -77,6 +81,8 @@ static ALL: LazyLock<Vec<Arc<ScalarUDF>>> = LazyLock::new(|| {
         temporal::functions(),
         text_or_bytes::functions(),
         url::functions(),
+        utf8::functions(),
+        uuid::functions(),
         variant::functions(),
     ];
     groups

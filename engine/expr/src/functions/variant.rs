@@ -1,4 +1,4 @@
-//! PARSE_JSON, TRY_PARSE_JSON, and `[]` on a VARIANT.
+//! PARSE_JSON, PARSE_XML, their TRY_ forms, and `[]` on a VARIANT.
 
 use arrow::array::{Array, ArrayRef};
 use arrow::datatypes::Int64Type;
@@ -10,12 +10,12 @@ use super::call::{Call, put, try_texts};
 use super::function::Function;
 use super::params::Param;
 use crate::error::shortened;
-use crate::value::json;
 use crate::value::json_document::Document;
+use crate::value::{json, xml};
 
 use LogicalType as T;
 
-/// The text, and whether it may have duplicate keys.
+/// The text, and whether JSON may have duplicate keys, or single children in XML become arrays.
 const PARSE: &[Param] = &[Param::Text, Param::Boolean];
 const FIELD: &[Param] = &[Param::Any, Param::Text];
 const ELEMENT: &[Param] = &[Param::Any, Param::BigInt];
@@ -27,6 +27,15 @@ pub(super) fn functions() -> Vec<Function> {
             .strict(),
         Function::new("TRY_PARSE_JSON", PARSE, T::Variant, |call| {
             parse(call, true)
+        })
+        .optional(1),
+        Function::new("PARSE_XML", PARSE, T::Variant, |call| {
+            parse_xml(call, false)
+        })
+        .optional(1)
+        .fallible(),
+        Function::new("TRY_PARSE_XML", PARSE, T::Variant, |call| {
+            parse_xml(call, true)
         })
         .optional(1),
         Function::new("__variant_field", FIELD, T::Variant, field),
@@ -53,6 +62,28 @@ fn parse(call: &Call, null_on_error: bool) -> Result<ArrayRef> {
             Err(error) => {
                 return Some(Err(exec_datafusion_err!(
                     "cannot parse '{}' as JSON: {error}; use TRY_PARSE_JSON to get NULL for \
+                     invalid values",
+                    shortened(text)
+                )));
+            }
+        }
+        Some(Ok(()))
+    })?;
+    variant::from_canonical(parsed).map_err(column_error)
+}
+
+fn parse_xml(call: &Call, null_on_error: bool) -> Result<ArrayRef> {
+    let texts = call.text(0)?;
+    let forced = (call.len() > 1).then(|| call.boolean(1)).transpose()?;
+    let parsed = try_texts(call.rows, |row, out| {
+        let text = texts.get(row)?;
+        let forces_arrays = forced.and_then(|forced| forced.get(row)) == Some(true);
+        match xml::to_variant(text, forces_arrays) {
+            Ok(value) => put(out, &value),
+            Err(_) if null_on_error => return None,
+            Err(error) => {
+                return Some(Err(exec_datafusion_err!(
+                    "cannot parse '{}' as XML: {error}; use TRY_PARSE_XML to get NULL for \
                      invalid values",
                     shortened(text)
                 )));

@@ -116,6 +116,20 @@ impl Path {
         self.outcome(found)
     }
 
+    /// The value at the path, unless there is none or several. JSON's null is one.
+    pub fn find_one<'a>(&self, text: &'a str) -> Found<'a> {
+        let Some(root) = json::valid(text) else {
+            return Found::Error;
+        };
+        let document = Document::new(root).with_work_limit(WORK_BYTES + PASSES * root.len());
+        let found = follow_all(&document, root, &self.steps);
+        match found.map(|(values, _)| <[_; 1]>::try_from(values)) {
+            _ if document.is_exhausted() => Found::TooMuch,
+            Some(Ok([value])) => Found::Value(value),
+            _ => Found::Error,
+        }
+    }
+
     /// Whether [`Self::find_indexed`] can follow the path.
     pub fn is_direct(&self) -> bool {
         self.is_direct
@@ -279,8 +293,21 @@ impl Step {
     }
 }
 
-/// `None` if a step that has to lead somewhere does not, or a function cannot use an element.
+/// The result of a path that has only one, or else the array of the results.
 fn follow<'a>(document: &Document<'_>, root: &'a str, steps: &[Step]) -> Option<Cow<'a, str>> {
+    let (mut found, definite) = follow_all(document, root, steps)?;
+    if definite {
+        return found.pop();
+    }
+    array(document, &found)
+}
+
+/// The results, and whether there can be only one. `None` if a step that has to lead somewhere does not, or a function cannot use an element.
+fn follow_all<'a>(
+    document: &Document<'_>,
+    root: &'a str,
+    steps: &[Step],
+) -> Option<(Vec<Cow<'a, str>>, bool)> {
     let mut found = vec![Cow::Borrowed(root)];
     let mut definite = true;
     for step in steps {
@@ -322,10 +349,7 @@ fn follow<'a>(document: &Document<'_>, root: &'a str, steps: &[Step]) -> Option<
             return None;
         }
     }
-    if definite {
-        return found.pop();
-    }
-    array(document, &found)
+    Some((found, definite))
 }
 
 fn array<'a>(document: &Document<'_>, found: &[Cow<'_, str>]) -> Option<Cow<'a, str>> {

@@ -20,5 +20,6 @@ pub(crate) mod regex;
 mod regex_ascii;
 mod regex_chars;
 pub(crate) mod regex_syntax;
+pub(crate) mod xml;
 pub(crate) mod zone;
 pub(crate) mod zone_names;

@@ -20,7 +20,7 @@ pub enum Values<'a> {
     Int(Cow<'a, [i64]>),
     Float(Cow<'a, [f64]>),
     Wide(&'a [i128]),
-    /// Texts, bytes, and nested values in their encoding.
+    /// Texts, bytes, and UUIDs and nested values in their encoding.
     Bytes {
         offsets: ScalarBuffer<i32>,
         bytes: Buffer,
@@ -60,7 +60,7 @@ impl<'a> Values<'a> {
             }
             other
                 if matches!(other, DataType::Utf8 | DataType::Binary)
-                    || nested::is_nested(other) =>
+                    || nested::is_encoded(other) =>
             {
                 let (offsets, bytes) = nested::byte_strings(array)?;
                 Self::Bytes { offsets, bytes }
@@ -178,7 +178,7 @@ pub fn from_bytes<'a>(
     values: impl Iterator<Item = Option<&'a [u8]>>,
     data_type: &DataType,
 ) -> Result<ArrayRef> {
-    if nested::is_nested(data_type) {
+    if nested::is_encoded(data_type) {
         return nested::decode(values, data_type);
     }
     let (mut offsets, mut bytes, mut present) = (vec![0i32], Vec::new(), Vec::new());

@@ -6,6 +6,7 @@ use datafusion_common::ScalarValue;
 use datafusion_expr::Expr;
 use sqlparser::ast::{self, DateTimeField, Value};
 use weir_dataflow::types::LogicalType;
+use weir_dataflow::uuids;
 
 use crate::error::{Result, SqlError};
 use crate::rel::expr::exact;
@@ -123,6 +124,15 @@ pub(super) fn typed(data_type: &LogicalType, text: &str) -> Result<Expr> {
                 }
             };
             Ok(exact(value, LogicalType::Timestamp(precision)))
+        }
+        LogicalType::Uuid => {
+            let is_canonical =
+                |value: &uuids::Value| uuids::text(*value).to_string().eq_ignore_ascii_case(text);
+            let value = uuids::parse(text).filter(is_canonical);
+            let value =
+                value.ok_or_else(|| wanted("UUID", "a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11"))?;
+            let value = ScalarValue::FixedSizeBinary(uuids::WIDTH, Some(value.to_vec()));
+            Ok(Expr::Literal(value, None))
         }
         other => Err(SqlError::unsupported(format!("a literal of type {other}"))),
     }

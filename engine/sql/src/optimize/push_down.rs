@@ -250,7 +250,7 @@ fn is_random(condition: &Expr) -> bool {
     tree::nodes(condition).any(|node| {
         let python = python::as_call(node).map(|(callee, _)| &callee.function.function);
         python.is_some_and(|function| function.non_deterministic)
-            || ["RAND", "RAND_INTEGER", "UUID"]
+            || ["RAND", "RAND_INTEGER", "UUID", "UUID_V4", "UUID_V7"]
                 .iter()
                 .any(|name| tree::is_call(node, name))
     })

@@ -40,6 +40,7 @@ const NAMES: &[&str] = &[
     "MULTISET",
     "ROW",
     "VARIANT",
+    "UUID",
 ];
 
 /// Types of other databases, and Flink's for the same.
@@ -58,7 +59,6 @@ const ELSEWHERE: &[(&str, &str)] = &[
     ("STRUCT", "ROW"),
     ("TEXT", "STRING"),
     ("TIMESTAMPTZ", "TIMESTAMP_LTZ"),
-    ("UUID", "STRING"),
 ];
 
 /// Deepest nesting of a type.
@@ -207,6 +207,7 @@ impl TypeReader<'_, '_> {
             "MAP" => self.map()?,
             "ROW" => LogicalType::Row(self.row()?),
             "VARIANT" => LogicalType::Variant,
+            "UUID" => LogicalType::Uuid,
             "RAW" | "BITMAP" | "DESCRIPTOR" | "STRUCTURED" => {
                 let error = SqlError::unsupported(format!("the type {name}"));
                 return errors::refuse(error.at_location(token.span.start));

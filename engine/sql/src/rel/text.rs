@@ -7,6 +7,7 @@ use datafusion_common::ScalarValue;
 use datafusion_expr::{BinaryExpr, Expr, Operator};
 use weir_dataflow::agg::{LAST_ROW, stored_name};
 use weir_dataflow::types::LogicalField;
+use weir_dataflow::uuids;
 use weir_dataflow::variant::is_variant;
 use weir_expr::cast::is_cast;
 use weir_expr::coerce::is_annotation;
@@ -244,6 +245,11 @@ fn literal(value: &ScalarValue) -> String {
                 "PARSE_JSON({})",
                 literal(&json.unwrap_or(ScalarValue::Null))
             )
+        }
+        ScalarValue::FixedSizeBinary(_, Some(bytes))
+            if let Ok(value) = uuids::Value::try_from(bytes.as_slice()) =>
+        {
+            format!("UUID '{}'", uuids::text(value))
         }
         ScalarValue::Date32(Some(_)) => format!("DATE '{}'", shown(value)),
         other => other.to_string(),

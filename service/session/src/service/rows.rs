@@ -8,7 +8,7 @@ use arrow::datatypes::{DataType, Field, FieldRef, IntervalUnit, Schema, SchemaRe
 use arrow::ipc::writer::StreamWriter;
 use tonic::Status;
 use weir_dataflow::types::LogicalField;
-use weir_dataflow::{Batch, RowKind, variant};
+use weir_dataflow::{Batch, RowKind, uuids, variant};
 use weir_expr::Zone;
 use weir_proto::v1::{self, SqlValueFormat, sql_row};
 
@@ -43,7 +43,7 @@ impl Layout {
         let fields = fields.iter();
         let fields =
             fields.map(|field| Field::new(field.name(), portable(field.data_type()), true));
-        let schema = Arc::new(Schema::new(fields.collect::<Vec<_>>()));
+        let schema = Arc::new(Schema::new(Vec::from_iter(fields.map(uuids::labelled))));
         Ok(Self {
             columns,
             schema,
@@ -144,7 +144,8 @@ impl Layout {
 /// pyarrow has no array of year-month intervals, and no VARIANT.
 fn portable(data_type: &DataType) -> DataType {
     let field = |field: &FieldRef| {
-        Arc::new(Field::clone(field).with_data_type(portable(field.data_type())))
+        let field = Field::clone(field).with_data_type(portable(field.data_type()));
+        Arc::new(uuids::labelled(field))
     };
     match data_type {
         _ if variant::is_variant(data_type) => DataType::Utf8,

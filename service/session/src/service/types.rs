@@ -100,6 +100,7 @@ fn kind(of: &LogicalType) -> Kind {
         T::Multiset(_) => Kind::Multiset,
         T::Row(_) => Kind::Row,
         T::Variant => Kind::Variant,
+        T::Uuid => Kind::Uuid,
         T::Null => Kind::Null,
     }
 }

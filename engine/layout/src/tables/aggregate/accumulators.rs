@@ -2,7 +2,7 @@
 
 use arrow::datatypes::{DataType, SchemaRef};
 use weir_dataflow::agg::{Decomposition, Primitive, PrimitiveKind, squared_distances_type};
-use weir_dataflow::nested::is_nested;
+use weir_dataflow::nested::is_encoded;
 use weir_dataflow::{Error, Result};
 use weir_proto::v1;
 use weir_proto::v1::window_aggregate::Phase;
@@ -170,7 +170,7 @@ impl Layout {
             DataType::Float32 | DataType::Float64 => Self::Float,
             DataType::Decimal128(_, _) => Self::Wide,
             DataType::Utf8 | DataType::Binary => Self::Bytes,
-            other if is_nested(other) => Self::Bytes,
+            other if is_encoded(other) => Self::Bytes,
             _ => Self::Int,
         }
     }

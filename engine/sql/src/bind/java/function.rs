@@ -40,10 +40,16 @@ pub(in crate::bind) fn argument(
     schema: &DFSchema,
 ) -> Result<v1::JavaArgument> {
     let (value, mut field) = coerce(context, value.clone(), schema)?;
-    if field.logical_type.has_variant() {
+    if field.logical_type.contains(&LogicalType::Variant) {
         return Err(
             SqlError::refusing("a Java function cannot take an argument of type VARIANT")
                 .hint("convert it with JSON_STRING"),
+        );
+    }
+    if field.logical_type.contains(&LogicalType::Uuid) {
+        return Err(
+            SqlError::refusing("a Java function cannot take an argument of type UUID")
+                .hint("CAST it to STRING"),
         );
     }
     let is_null = matches!(&value, Expr::Literal(constant, _) if constant.is_null());

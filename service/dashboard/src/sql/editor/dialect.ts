@@ -13,7 +13,7 @@ export const flinkSql = SQLDialect.define({
     "union unnest use using values view views virtual watermark when where window with within year",
   types:
     "array bigint binary boolean bytes char date decimal double float int integer map multiset numeric row smallint " +
-    "string time timestamp timestamp_ltz tinyint varbinary varchar variant",
+    "string time timestamp timestamp_ltz tinyint uuid varbinary varchar variant",
   builtin:
     "avg coalesce count cumulate current_timestamp dense_rank descriptor first_value hop lag last_value lead listagg " +
     "localtimestamp max min proctime rank row_number session sum tumble",
