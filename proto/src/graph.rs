@@ -2,8 +2,16 @@
 
 use crate::v1::operator::Kind;
 use crate::v1::{
-    ChangelogMode, Expr, OperatorProperties, PythonFunction, Source, WindowAggregate, WindowAssign,
+    BatchPlan, ChangelogMode, Expr, OperatorProperties, PythonFunction, Source, WindowAggregate,
+    WindowAssign,
 };
+
+impl BatchPlan {
+    /// Whether it has the operators of the releases up to 0.3.0, which update their results.
+    pub fn updates_results(self) -> bool {
+        matches!(self, Self::Updating | Self::StreamingOver)
+    }
+}
 
 /// One body for shared and mutable access.
 macro_rules! python_functions {

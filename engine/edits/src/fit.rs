@@ -19,8 +19,10 @@ use crate::change::{WAY_TO_DROP, allowances};
 use crate::describe::describe;
 use crate::hosted;
 use crate::matching::{Matching, Scope};
-use crate::upgrade::may_need_earlier_batch_plan;
-use earlier::{add_migration, add_normalization, plan_updates, refuse_batch_plan};
+use crate::upgrade::{may_need_earlier_batch_plan, needs_counted_subqueries};
+use earlier::{
+    add_migration, add_normalization, plan_updates, refuse_batch_plan, refuse_uncounted_subquery,
+};
 pub use edit::Edit;
 use handover::{add_resumed_positions, forget_plan, forget_replaced_sinks, rename_operators};
 pub(crate) use parts::has_state;
@@ -66,13 +68,13 @@ pub fn differs_only_in_parameters(
     verdict.is_some_and(|verdict| verdict.kind() == VerdictKind::Exact)
 }
 
-/// Whether the script of a batch job, or one with a time-bounded EXISTS, must be planned with its next `BatchPlan` to take the state.
+/// Whether the script of a batch job, or one with a subquery, must be planned with its next `BatchPlan` to take the state.
 pub fn needs_earlier_batch_plan(
     graph: &v1::JobGraph,
     manifest: &v1::Manifest,
     connectors: ConnectorRegistry,
 ) -> bool {
-    may_need_earlier_batch_plan(graph, manifest)
+    (may_need_earlier_batch_plan(graph, manifest) || needs_counted_subqueries(graph, manifest))
         && judge(graph, manifest.clone(), true, connectors)
             .is_err_and(|problem| problem.offers(Action::PlanUpdates))
 }
@@ -100,6 +102,7 @@ fn assign_state(
             manifest.max_parallelism, graph.max_parallelism, manifest.max_parallelism
         ));
     }
+    refuse_uncounted_subquery(graph, &manifest)?;
     forget_replaced_sinks(graph, &mut manifest);
     let wanted = describe(graph, connectors).map_err(|error| error.to_string())?;
     let mut matching = Matching::of(graph, &wanted, &manifest, connectors, scope)

@@ -2,6 +2,7 @@
 
 use weir_common::settings::RUNTIME_MODE;
 use weir_dataflow::Result;
+use weir_dataflow::schema::decode_schema;
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
 
@@ -37,9 +38,21 @@ pub(crate) fn may_need_earlier_batch_plan(graph: &v1::JobGraph, manifest: &v1::M
         return manifest.query_time_ms.is_none();
     }
     let was_regular =
-        |old: v1::JobGraph| old.format_version < 5 || old.batch_plan() != v1::BatchPlan::Final;
+        |old: v1::JobGraph| old.format_version < 5 || old.batch_plan().updates_results();
     graph.has_interval_subquery()
         && read_graph(&manifest.graph).is_ok_and(|old| old.is_none_or(was_regular))
+}
+
+/// Until release 0.4.0, a subquery inside an expression was joined with the count of its rows. Only that column's name shows it.
+pub(crate) fn needs_counted_subqueries(graph: &v1::JobGraph, manifest: &v1::Manifest) -> bool {
+    let counts = |operator: &v1::Operator| {
+        matches!(operator.kind, Some(Kind::GroupAggregate(_)))
+            && decode_schema(&operator.output_schema)
+                .is_ok_and(|schema| schema.column_with_name("$count").is_some())
+    };
+    let was_counted = |old: v1::JobGraph| old.operators().any(counts);
+    graph.has_uncounted_subquery
+        && read_graph(&manifest.graph).is_ok_and(|old| old.is_none_or(was_counted))
 }
 
 /// Whether the job may have had an UNNEST, and none that is known to have emitted every NULL ROW.

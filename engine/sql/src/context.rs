@@ -3,6 +3,9 @@
 mod class_path;
 mod timestampadd;
 
+use std::cell::Cell;
+use std::rc::Rc;
+
 use weir_common::local_paths::LocalPaths;
 use weir_common::settings::NESTED_CONSTRAINT_ENFORCER;
 use weir_connectors_api::ConnectorRegistry;
@@ -23,6 +26,8 @@ pub(crate) struct PlanContext<'a> {
     pub local_paths: &'a LocalPaths,
     pub class_path: ClassPath,
     pub timestampadd: TimestampaddBounds,
+    /// See [`weir_proto::v1::JobGraph::has_uncounted_subquery`].
+    pub has_uncounted_subquery: Rc<Cell<bool>>,
     /// The database of the view or table that is being planned. Functions are searched there first.
     pub owner: Option<Space>,
     pub sees_user_functions: bool,
@@ -42,6 +47,7 @@ impl<'a> PlanContext<'a> {
             local_paths,
             class_path: ClassPath::new(catalog, options),
             timestampadd: TimestampaddBounds::default(),
+            has_uncounted_subquery: Rc::default(),
             owner: None,
             sees_user_functions: true,
             coercer: Coercer {

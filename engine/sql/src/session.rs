@@ -403,14 +403,16 @@ impl Session {
             options.batch_plan = batch_plan;
             let context = PlanContext {
                 options: &options,
+                has_uncounted_subquery: Default::default(),
                 ..context.clone()
             };
             plan::plan_insert(&context, inserts, &name).ok()
         };
         let mut earlier_graphs = Vec::new();
-        if (final_rows::is_required(context.options) || graph.has_interval_subquery())
-            && context.options.get(RESTORE_PATH.key).is_some()
-        {
+        let was_other = final_rows::is_required(context.options)
+            || graph.has_interval_subquery()
+            || graph.has_uncounted_subquery;
+        if was_other && context.options.get(RESTORE_PATH.key).is_some() {
             earlier_graphs.extend(EARLIER_BATCH_PLANS.into_iter().filter_map(plan_with));
         }
         Ok(StatementResult::Job(PlannedJob {

@@ -13,8 +13,12 @@ use weir_proto::v1::{self, BatchPlan};
 
 pub use expression::JOB_GRAPH;
 
-/// The plans to try, in this order, while a batch job's snapshot has state that its operators do not take.
-pub const EARLIER_BATCH_PLANS: [BatchPlan; 2] = [BatchPlan::Updating, BatchPlan::StreamingOver];
+/// The plans to try, in this order, while a snapshot has state that the job's operators do not take.
+pub const EARLIER_BATCH_PLANS: [BatchPlan; 3] = [
+    BatchPlan::CountedSubqueries,
+    BatchPlan::Updating,
+    BatchPlan::StreamingOver,
+];
 
 /// Versions 2 to 4 have this setting in place of [`BatchPlan::StreamingOver`].
 const STREAMING_OVER_SETTING: &str = "table.exec.legacy-batch-over";
@@ -72,7 +76,7 @@ pub fn is_same_plan(left: &v1::JobGraph, right: &v1::JobGraph) -> bool {
 
 /// Whether its snapshots record the time of the query. Those without it may need one of [`EARLIER_BATCH_PLANS`].
 pub fn records_query_time(graph: &v1::JobGraph) -> bool {
-    RUNTIME_MODE.get(&graph.options) == "batch" && graph.batch_plan() == BatchPlan::Final
+    RUNTIME_MODE.get(&graph.options) == "batch" && !graph.batch_plan().updates_results()
 }
 
 #[cfg(test)]

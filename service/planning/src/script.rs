@@ -32,7 +32,7 @@ impl Script<'_> {
         })
     }
 
-    /// A batch job, or one with a time-bounded EXISTS, gets the operators whose state it starts from.
+    /// A batch job, or one with a subquery, gets the operators whose state it starts from.
     pub async fn plan_for(mut self, state: Option<&State>) -> Result<Plan> {
         let mut plan = self.plan().await?;
         for batch_plan in EARLIER_BATCH_PLANS {

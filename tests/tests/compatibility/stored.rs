@@ -95,7 +95,10 @@ fn refusals(old: &v1::JobGraph, mut new: v1::JobGraph, directory: &Path) -> Vec<
         let restored = job(&format!(
             "SET 'execution.state-recovery.path' = '/savepoint';\n{script}"
         ));
-        new = restored.unwrap().earlier_graphs.remove(0);
+        let mut earlier = restored.unwrap().earlier_graphs.into_iter();
+        let is_final =
+            |graph: &_| !weir_edits::needs_earlier_batch_plan(graph, &stored, CONNECTORS);
+        new = earlier.find(is_final).unwrap();
     }
     let mut of_script = refusal(&new, &stored);
     if of_script

@@ -10,7 +10,22 @@ use weir_proto::v1::{self, BatchPlan};
 
 use super::parts::lost;
 use crate::matching::Matching;
-use crate::upgrade::may_need_earlier_batch_plan;
+use crate::upgrade::{may_need_earlier_batch_plan, needs_counted_subqueries};
+
+/// Asks for [`BatchPlan::CountedSubqueries`] if the snapshot has the state of its operators.
+pub(super) fn refuse_uncounted_subquery(
+    graph: &v1::JobGraph,
+    manifest: &v1::Manifest,
+) -> Result<(), Refusal> {
+    if needs_counted_subqueries(graph, manifest) {
+        return Err(format!(
+            "the state is from a job that counts the rows of its subqueries, which new jobs no \
+             longer do; to restore it, {}",
+            plan_updates()
+        ));
+    }
+    Ok(())
+}
 
 /// Asks for the next `BatchPlan` if that may take one of the `lost` parts. They are not dropped, because the query may be unchanged.
 pub(super) fn refuse_batch_plan(
@@ -36,7 +51,7 @@ pub(super) fn refuse_batch_plan(
     let part = match graph.batch_plan() {
         _ if !may_need_earlier_batch_plan(graph, manifest) => None,
         _ if graph.has_interval_subquery() => lost.find(is_regular_subquery),
-        BatchPlan::Final => lost.next(),
+        BatchPlan::Final | BatchPlan::CountedSubqueries => lost.next(),
         BatchPlan::Updating if starts_batch_over => lost.find(is_streaming_over),
         BatchPlan::Updating | BatchPlan::StreamingOver => None,
     };

@@ -32,7 +32,7 @@ pub use outline::field_of;
 pub use types::common_type;
 
 /// Marks a DOUBLE that was a DECIMAL, which Flink compares in a different order.
-pub(crate) const OF_DECIMAL: &str = "__of_decimal";
+pub const OF_DECIMAL: &str = "__of_decimal";
 /// Rounds a DOUBLE to the nearest FLOAT.
 pub(crate) const AS_FLOAT: &str = "__as_float";
 /// `__known_as(identity[, value])` is `value`, or zero without one. `identity` is never evaluated: it gives the expression its type,

@@ -4,7 +4,7 @@ use arrow::datatypes::{DataType, Schema};
 use datafusion_expr::{BinaryExpr, Expr, Operator};
 use weir_dataflow::key::KeyEncoder;
 use weir_dataflow::nested::is_nested;
-use weir_proto::v1::{BatchPlan, JoinKind};
+use weir_proto::v1::JoinKind;
 
 use super::interval;
 use crate::context::PlanContext;
@@ -28,7 +28,7 @@ pub(super) fn join(
     // Until release 0.3.0, a subquery was always a regular join.
     let options = context.options;
     let stays_regular =
-        kind.is_filter() && (options.is_batch() || options.batch_plan != BatchPlan::Final);
+        kind.is_filter() && (options.is_batch() || options.batch_plan.updates_results());
     let interval = match insert_only && !stays_regular {
         true => interval::interval(context, &left, &right, &conditions)?,
         false => None,

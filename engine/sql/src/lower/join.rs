@@ -113,6 +113,9 @@ impl Lowering<'_> {
                     holds_output: holds_output(rel),
                     stores_null_keys,
                     skips_repeated_keys: join.kind.is_filter(),
+                    skips_further_partners: join.kind.is_filter()
+                        && join.right.updating
+                        && condition.is_some(),
                     stores_by_primary_key: (join.left.updating && !left_key.is_empty())
                         || (join.right.updating && !right_key.is_empty()),
                     left_forwards_unknown: by_left && join.left.updating && !left_key.is_empty(),

@@ -18,6 +18,7 @@ pub(super) fn job(context: &PlanContext<'_>, plan: &PhysicalPlan, name: &str) ->
     let mut graph = v1::JobGraph {
         format_version: weir_proto::JOB_GRAPH_VERSION,
         batch_plan: options.batch_plan.into(),
+        has_uncounted_subquery: context.has_uncounted_subquery.get(),
         vertices,
         edges,
         bounded: plan.is_bounded(),

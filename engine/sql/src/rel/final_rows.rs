@@ -2,15 +2,13 @@
 //!
 //! An aggregation, a rank or a join needs no operator for that, because it can hold its own output. The changes of a table do.
 
-use weir_proto::v1::BatchPlan;
-
 use super::walk::{self, with_inputs};
 use super::{JoinShape, Rel, RelOp, RelRef, sorted};
 use crate::options::SessionOptions;
 
 /// Whether no operator of the job receives updates from another one.
 pub(crate) fn is_required(options: &SessionOptions) -> bool {
-    options.is_batch() && options.batch_plan == BatchPlan::Final
+    options.is_batch() && !options.batch_plan.updates_results()
 }
 
 /// The rows that remain of a bounded relation.
