@@ -11,6 +11,7 @@ pub mod executor;
 pub mod hosted;
 pub mod jobs;
 pub mod preview;
+pub mod projection;
 pub mod result_table;
 mod results;
 pub mod running;

@@ -97,7 +97,7 @@ impl JobRunner {
 
     /// Runs a SELECT and prints its rows.
     pub async fn run_query(&mut self, query: PlannedQuery, display: Display) -> anyhow::Result<()> {
-        let mut renderer = Renderer::new(&query.schema, display)?;
+        let mut renderer = Renderer::for_query(&query, display)?;
         let started = RunningQuery::start(&self.client, query.graph, query.row_limit, "");
         let message = "interrupted while the job was being submitted";
         let Some(mut running) = self.interrupts.guard(message, started).await?? else {

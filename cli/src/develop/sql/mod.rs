@@ -194,6 +194,7 @@ pub async fn open_shell(
     })?;
     session.set_python_resolver(Arc::new(Resolver::new(packer)));
     session.use_java(java.clone());
+    session.expose_result_order();
     Ok(SqlShell {
         session,
         java,

@@ -1,11 +1,15 @@
 //! Prints results on standard output, either as rows arrive or as a table at the end.
 
-use arrow::datatypes::SchemaRef;
+use std::sync::Arc;
+
+use arrow::datatypes::{Schema, SchemaRef};
 use serde_json::json;
 use weir_dataflow::{Batch, RowKind};
 use weir_expr::Zone;
 use weir_session::executor::Table;
+use weir_session::projection::Projection;
 use weir_session::result_table::ResultTable;
+use weir_sql::PlannedQuery;
 
 use super::cells::{Row, RowEncoder};
 use super::layout;
@@ -102,6 +106,8 @@ pub struct Renderer {
     encoder: RowEncoder,
     /// `None` if rows are printed on arrival.
     table: Option<ResultTable>,
+    /// Set for ORDER BY with LIMIT, whose rows arrive in any order. Each row of the table then has its sort key as a last cell.
+    order: Option<Projection>,
     received: u64,
 }
 
@@ -112,6 +118,16 @@ impl Renderer {
             encoder: RowEncoder::new(schema, display.format, display.zone)?,
             ..Self::for_texts(names.collect(), display)
         })
+    }
+
+    pub fn for_query(query: &PlannedQuery, display: Display) -> anyhow::Result<Self> {
+        let visible = Arc::new(Schema::new(query.visible_fields()));
+        let mut renderer = Self::new(&visible, display)?;
+        if !query.order.keys.is_empty() && !renderer.streams() {
+            let keys = query.order.keys.iter().copied();
+            renderer.order = Some(Projection::new(&query.schema, keys)?);
+        }
+        Ok(renderer)
     }
 
     /// For rows that are already text. They are passed to [`Self::add_rows`].
@@ -125,6 +141,7 @@ impl Renderer {
             encoder: RowEncoder::Text(display.zone),
             table: (!display.streams(Stdout.can_redraw())).then_some(table),
             display,
+            order: None,
             received: 0,
         }
     }
@@ -146,7 +163,14 @@ impl Renderer {
 
     pub fn add(&mut self, batches: &[Batch]) -> anyhow::Result<()> {
         for batch in batches {
-            let rows = self.encoder.encode(batch)?;
+            let visible = Vec::from_iter(0..self.columns.len());
+            let shown = batch.with_data(batch.data().project(&visible)?)?;
+            let mut rows = self.encoder.encode(&shown)?;
+            if let Some(order) = &self.order {
+                for (row, key) in rows.iter_mut().zip(&order.encode(batch.data().columns())?) {
+                    row.push(Some(hex::encode(key)));
+                }
+            }
             self.add_rows(rows, &|index| batch.kind(index))?;
         }
         Ok(())
@@ -208,13 +232,29 @@ impl Renderer {
         })
     }
 
-    /// The most recently changed rows that fit into `size`. Empty until the first row arrives.
+    /// The first rows of an ordered result that fit into `size`, or else the most recently changed ones. Empty until the first row arrives.
     pub fn live_table(&self, size: Size) -> Vec<String> {
         let Some(table) = self.table.as_ref().filter(|_| self.received > 0) else {
             return Vec::new();
         };
         let room = size.rows.saturating_sub(TABLE_OVERHEAD).max(1);
-        let mut rows: Vec<&Row> = table.rows().rev().take(room).collect();
+        let sorted = self.sorted(table);
+        let rows = match &sorted {
+            Some(sorted) => sorted.iter().take(room).collect(),
+            None => self.latest(table, room),
+        };
+        let (mut lines, shown) = layout::truncated_table(&self.columns, &rows, size.columns);
+        let part = if sorted.is_some() { "first" } else { "latest" };
+        let mut footer = row_count(part, rows.len(), table.total());
+        if shown < self.columns.len() {
+            footer += &format!(", first {shown} of {} columns", self.columns.len());
+        }
+        lines.push(footer);
+        lines
+    }
+
+    fn latest<'a>(&self, table: &'a ResultTable, count: usize) -> Vec<&'a Row> {
+        let mut rows: Vec<&Row> = table.rows().rev().take(count).collect();
         rows.reverse();
         // An updated row keeps its place. Comparing lengths first puts 9 before 10.
         rows.sort_by_cached_key(|row| {
@@ -223,13 +263,15 @@ impl Renderer {
             let cells = cells.map(|cell| (layout::text(cell).len(), cell.clone()));
             cells.collect::<Vec<_>>()
         });
-        let (mut lines, shown) = layout::truncated_table(&self.columns, &rows, size.columns);
-        let mut footer = row_count(rows.len(), table.total());
-        if shown < self.columns.len() {
-            footer += &format!(", first {shown} of {} columns", self.columns.len());
-        }
-        lines.push(footer);
-        lines
+        rows
+    }
+
+    /// The rows in the order of the query, without their sort keys. `None` if it has no order.
+    fn sorted(&self, table: &ResultTable) -> Option<Vec<Row>> {
+        self.order.as_ref()?;
+        let mut rows = Vec::from_iter(table.rows().filter_map(|row| row.split_last()));
+        rows.sort_by_key(|(key, _)| *key);
+        Some(rows.into_iter().map(|(_, cells)| cells.to_vec()).collect())
     }
 
     /// Prints what has not been printed on arrival.
@@ -240,13 +282,17 @@ impl Renderer {
             }
             return Ok(());
         };
-        let rows: Vec<&Row> = table.rows().collect();
+        let sorted = self.sorted(table);
+        let rows: Vec<&Row> = match &sorted {
+            Some(sorted) => sorted.iter().collect(),
+            None => table.rows().collect(),
+        };
         let text = match self.display.format {
             RowFormat::Json => rows.iter().map(|row| json_line(None, row)).collect(),
             RowFormat::Csv => self.header()? + &csv_rows(&rows)?,
             RowFormat::Vertical => layout::records(&self.columns, &rows),
             RowFormat::Text => {
-                let count = row_count(rows.len(), table.total());
+                let count = row_count("latest", rows.len(), table.total());
                 layout::table(&self.columns, &rows, Stdout.columns()) + &count + "\n"
             }
         };
@@ -254,10 +300,10 @@ impl Renderer {
     }
 }
 
-fn row_count(shown: usize, total: u64) -> String {
+fn row_count(part: &str, shown: usize, total: u64) -> String {
     match total {
         _ if (shown as u64) < total => {
-            format!("latest {shown} of {} rows", indicatif::HumanCount(total))
+            format!("{part} {shown} of {} rows", indicatif::HumanCount(total))
         }
         1 => "1 row".to_owned(),
         _ => format!("{total} rows"),

@@ -1,7 +1,7 @@
 //! The order of a result with ORDER BY and LIMIT. Its job emits updates to the first rows as they arrive, so a client has to sort them.
 
 use arrow::compute::SortOptions;
-use sqlparser::ast::Query;
+use sqlparser::ast::{Query, SetExpr};
 
 use crate::rel::{RelOp, RelRef};
 
@@ -24,7 +24,7 @@ pub(super) fn expose(rel: RelRef, query: &Query, wanted: bool) -> (RelRef, Resul
     let RelOp::Rank(rank) = &sorted.op else {
         return (rel, ResultOrder::default());
     };
-    if !wanted || query.order_by.is_none() {
+    if !wanted || !has_order(query) {
         return (rel, ResultOrder::default());
     }
     let keys = rank.order.iter().map(|key| {
@@ -36,4 +36,8 @@ pub(super) fn expose(rel: RelRef, query: &Query, wanted: bool) -> (RelRef, Resul
         hidden_columns: sorted.columns.len().saturating_sub(rel.columns.len()),
     };
     (sorted.clone(), order)
+}
+
+fn has_order(query: &Query) -> bool {
+    query.order_by.is_some() || matches!(&*query.body, SetExpr::Query(inner) if has_order(inner))
 }

@@ -14,7 +14,7 @@ use weir_sql::PlannedQuery;
 
 use super::caller::Caller;
 use super::error::StatementError;
-use super::final_rows::{FinalRows, Projection};
+use super::final_rows::FinalRows;
 use super::memory::Charge;
 use super::operation::Operation;
 use super::planner::{Planner, Planning};
@@ -24,6 +24,7 @@ use super::script;
 use super::session::{Session, Turn};
 use crate::executor::Outcome;
 use crate::preview::Preview;
+use crate::projection::Projection;
 use crate::running::{Event, JobWatch, Rows, RunningQuery};
 use crate::{SubmittedJob, jobs};
 

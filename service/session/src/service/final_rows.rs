@@ -1,13 +1,14 @@
 //! Folds a query's changelog in Arrow's row format, which compares NULLs, NaNs and nested values by content.
 
-use arrow::array::{ArrayRef, RecordBatch};
+use arrow::array::RecordBatch;
 use arrow::compute::{SortOptions, cast};
 use arrow::datatypes::{Field, Schema, SchemaRef};
 use arrow::error::ArrowError;
-use arrow::row::{Row, RowConverter, Rows, SortField};
+use arrow::row::Row;
 use weir_dataflow::Batch;
 use weir_sql::PlannedQuery;
 
+use crate::projection::Projection;
 use crate::result_table::ResultTable;
 
 const BATCH_ROWS: usize = 4096;
@@ -24,29 +25,6 @@ pub struct FinalRows {
     limit: usize,
     /// The rows become final when the job ends.
     bounded: bool,
-}
-
-/// Encodes some of the columns.
-pub struct Projection {
-    columns: Vec<usize>,
-    converter: RowConverter,
-}
-
-impl Projection {
-    pub fn new(schema: &Schema, keys: impl Iterator<Item = (usize, SortOptions)>) -> Result<Self> {
-        let field = |(column, options): (usize, SortOptions)| {
-            let data_type = schema.field(column).data_type().clone();
-            (column, SortField::new_with_options(data_type, options))
-        };
-        let (columns, fields) = keys.map(field).unzip();
-        let converter = RowConverter::new(fields)?;
-        Ok(Self { columns, converter })
-    }
-
-    pub fn encode(&self, all: &[ArrayRef]) -> Result<Rows> {
-        let columns: Vec<_> = self.columns.iter().map(|at| all[*at].clone()).collect();
-        self.converter.convert_columns(&columns)
-    }
 }
 
 impl FinalRows {

@@ -12,8 +12,8 @@ use weir_dataflow::{Batch, RowKind, uuids, variant};
 use weir_expr::Zone;
 use weir_proto::v1::{self, SqlValueFormat, sql_row};
 
-use super::final_rows::Projection;
 use super::types;
+use crate::projection::Projection;
 use crate::values::{self, ValueError};
 
 /// The columns that a client sees. Batches may have further ones.
