@@ -73,6 +73,11 @@ pub trait ConnectorFactory: Sync {
         is_positional(format)
     }
 
+    /// The key of the metadata that says when the database has made a change, if a table with these options has such metadata.
+    fn change_time_key(&self, _options: &Options) -> Option<&'static str> {
+        None
+    }
+
     /// Whether a table without a format can have VARIANT columns.
     fn supports_variant(&self) -> bool {
         false

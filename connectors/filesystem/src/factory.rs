@@ -44,6 +44,10 @@ impl ConnectorFactory for FileSystem {
         format == "csv"
     }
 
+    fn change_time_key(&self, options: &Options) -> Option<&'static str> {
+        weir_connectors_formats::change_time_key(options)
+    }
+
     fn location(&self, options: &Options) -> Location {
         Location::of_directory(options)
     }

@@ -37,19 +37,12 @@ impl Layout {
         })
     }
 
-    /// What the format of a record's value knows besides the columns is decoded with them.
-    pub fn with_metadata_of_values(schema: &SchemaRef) -> Self {
-        Self::with(schema, |field| {
-            let key = field.metadata().get(METADATA_KEY);
-            key.filter(|key| !is_of_value(key))
-        })
-    }
-
+    /// The metadata of a record's value is decoded with the physical columns.
     fn with(schema: &SchemaRef, metadata: impl Fn(&Field) -> Option<&String>) -> Self {
         let mut physical: Vec<FieldRef> = Vec::new();
         let mut origins = Vec::new();
         for field in schema.fields() {
-            match metadata(field) {
+            match metadata(field).filter(|key| !is_of_value(key)) {
                 Some(key) => origins.push(Origin::Metadata(key.clone())),
                 None => {
                     origins.push(Origin::Physical(physical.len()));

@@ -42,7 +42,9 @@ use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions};
 use arrow::compute::CastOptions;
 use arrow::datatypes::{Field, Schema, SchemaRef};
 use arrow::error::ArrowError;
-pub use cdc::{CANAL, DEBEZIUM, Dialect, MAXWELL, Updates, event_rows, is_of_value};
+pub use cdc::{
+    CANAL, DEBEZIUM, Dialect, MAXWELL, Updates, change_time_key, event_rows, is_of_value,
+};
 pub use csv::{CSV_DELIMITERS, CsvLine, CsvLines};
 pub use file_head::{HEAD_BYTES, excel_delimiter};
 pub use layout::Layout;

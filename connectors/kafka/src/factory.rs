@@ -47,6 +47,10 @@ impl ConnectorFactory for Kafka {
         OPTION_CLASSES.to_vec()
     }
 
+    fn change_time_key(&self, options: &Options) -> Option<&'static str> {
+        weir_connectors_formats::change_time_key(options)
+    }
+
     fn location(&self, options: &Options) -> Location {
         let topics = list(options, "topic").map(topic_name);
         let pattern = options

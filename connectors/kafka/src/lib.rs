@@ -87,7 +87,7 @@ pub(crate) fn describe_source(
     let options = SourceOptions::read(&reader)?;
     let format = RecordFormat::read(&reader, schema, primary_key)?;
     metadata::check(schema, &format.value, false)?;
-    let layout = Layout::with_metadata_of_values(&Arc::new(schema.clone()));
+    let layout = Layout::new(&Arc::new(schema.clone()));
     let stored = layout.physical();
     RecordDecoder::new(&format, stored, stored)?;
     reader.finish()?;

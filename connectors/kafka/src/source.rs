@@ -93,7 +93,7 @@ impl KafkaSource {
     ) -> Result<Self> {
         let mut options = SourceOptions::read(&reader)?;
         options.check_group(&spec.connector)?;
-        let layout = Layout::with_metadata_of_values(&context.schema);
+        let layout = Layout::new(&context.schema);
         let table = decode_schema(&spec.table_schema)?;
         let mut format = RecordFormat::read(&reader, &table, &spec.primary_key)?;
         format.value = format.value.for_source(spec, &context);

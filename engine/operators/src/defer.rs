@@ -175,7 +175,8 @@ pub(crate) fn split_source(
 }
 
 fn watermark_columns(source: &v1::Source) -> Result<BTreeSet<usize>> {
-    let mut needed = BTreeSet::new();
+    let dated = source.deletion_times.iter();
+    let mut needed = BTreeSet::from_iter(dated.map(|times| times.time_column as usize));
     if let Some(watermark) = &source.watermark {
         needed.insert(watermark.time_column as usize);
         if let Some(expr) = &watermark.expr {

@@ -8,6 +8,7 @@ mod accumulator;
 mod backlog;
 mod codec;
 mod conform;
+mod deletion_times;
 mod failed_rows;
 mod halves;
 #[cfg(test)]

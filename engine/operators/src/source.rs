@@ -21,6 +21,7 @@ use self::future_rows::FutureRows;
 use self::quiet::QuietClock;
 use self::stored_watermark::StoredWatermark;
 use crate::calc::SourceSteps;
+use crate::deletion_times::DeletionTimes;
 use crate::failed_rows::FailedRows;
 use crate::key_changes::KeyChanges;
 use crate::python::SourceCalls;
@@ -44,6 +45,7 @@ pub struct SourceOperator {
     reader: Box<dyn SourceReader>,
     python: SourceCalls,
     key_changes: KeyChanges,
+    deletion_times: Option<DeletionTimes>,
     steps: SourceSteps,
     failed: FailedRows,
     future_rows: Option<FutureRows>,
@@ -109,6 +111,7 @@ impl SourceOperator {
             reader,
             python: SourceCalls::default(),
             key_changes: KeyChanges::default(),
+            deletion_times: None,
             steps: SourceSteps::default(),
             failed: FailedRows::default(),
             future_rows: None,
@@ -148,7 +151,10 @@ impl SourceOperator {
         let read = decode_schema(self.spec.projection_input())?;
         self.steps = SourceSteps::new(&self.spec, &read, context)?;
         self.failed = FailedRows::new(&context.info);
-        self.key_changes = KeyChanges::new(&self.spec, &read)?;
+        self.deletion_times = DeletionTimes::of(&self.spec, context)?;
+        if self.deletion_times.is_none() {
+            self.key_changes = KeyChanges::new(&self.spec, &read)?;
+        }
         let watermark = self.spec.watermark.as_ref();
         self.future_rows = watermark.and_then(|spec| FutureRows::of(spec, context));
         let quiet = watermark.and_then(|spec| spec.quiet.as_ref());
@@ -211,7 +217,12 @@ impl SourceOperator {
                     self.emit(split, &batch, out, now_ms)?;
                 }
             }
-            SourceEvent::SplitStarted(split) => self.watermarks.start(split, now_ms),
+            SourceEvent::SplitStarted(split) => {
+                self.watermarks.start(split, now_ms);
+                if let Some(times) = &mut self.deletion_times {
+                    times.start(split, self.reader.split_name(split));
+                }
+            }
             SourceEvent::SplitQuiet {
                 split,
                 confirmed_ms,
@@ -224,6 +235,9 @@ impl SourceOperator {
             SourceEvent::SplitFinished(split) => {
                 self.watermarks.finish(split);
                 self.eager.remove(&split);
+                if let Some(times) = &mut self.deletion_times {
+                    times.finish(split);
+                }
             }
             SourceEvent::Pending => return Ok(SourceStatus::Pending),
             SourceEvent::EndOfData => {
@@ -236,14 +250,23 @@ impl SourceOperator {
 
     fn compute(&self, batch: &Batch) -> Result<Computed> {
         let compute = |read: &Batch| {
+            let times = self.deletion_times.as_ref();
+            let (columns, instants) = match times {
+                Some(times) => times.without_change_times(read.data()),
+                None => (read.data().clone(), None),
+            };
             let rows = match &self.steps.projector {
-                Some(projector) => projector.apply(read.data())?,
-                None => read.data().clone(),
+                Some(projector) => projector.apply(&columns)?,
+                None => columns,
             };
             let expr = self.steps.watermark.as_deref();
             let watermarks = expr.map(|expr| weir_expr::eval::evaluate(expr, &rows));
             let watermarks = watermarks.transpose()?;
-            Ok(read.with_data(rows).map(|rows| Some((rows, watermarks))))
+            let mut rows = read.with_data(rows);
+            if let Some((times, instants)) = times.zip(instants) {
+                rows = rows.and_then(|rows| times.with_change_times(rows, &instants));
+            }
+            Ok(rows.map(|rows| Some((rows, watermarks))))
         };
         self.failed
             .isolate_joined(batch, compute, Self::join_parts)?
@@ -268,12 +291,14 @@ impl SourceOperator {
             return Ok(());
         };
         let Some(watermarks) = watermarks else {
+            let projected = self.dated(split, projected, None)?;
             return self.emit_filtered(projected, out);
         };
         let mut watermarks = millis(&watermarks)?;
         if let Some(future_rows) = &self.future_rows {
             watermarks = future_rows.mask(projected.data(), watermarks)?;
         }
+        let projected = self.dated(split, projected, Some(&watermarks))?;
         if let Some(interval_ms) = self.eager_interval_ms {
             let every_step = self.spec.watermark.as_ref().is_some_and(|w| w.every_step);
             let start = || EagerWatermarks::new(interval_ms, self.watermarks.taken(), every_step);
@@ -291,6 +316,18 @@ impl SourceOperator {
         let largest = self.watermark_after_batch(&watermarks);
         self.watermarks.advance(split, largest, now_ms);
         self.emit_filtered(projected, out)
+    }
+
+    fn dated(
+        &mut self,
+        split: u32,
+        batch: Batch,
+        watermarks: Option<&TimestampMillisecondArray>,
+    ) -> Result<Batch> {
+        match &mut self.deletion_times {
+            Some(times) => times.date(Some(split), batch, watermarks),
+            None => Ok(batch),
+        }
     }
 
     fn watermark_after_batch(&mut self, watermarks: &TimestampMillisecondArray) -> Option<i64> {
@@ -469,6 +506,10 @@ impl SourceOperator {
             let watermark_ms = self.watermarks.taken().map(|own_ms| own_ms.min(limit_ms));
             part.states
                 .extend(stored.states(watermark_ms, self.was_idle));
+        }
+        if let Some(times) = &self.deletion_times {
+            let name_of = |split| self.reader.split_name(split);
+            part.states.extend(times.states(name_of));
         }
         self.first_positions.add_to(&mut part);
         Ok(part)

@@ -12,6 +12,7 @@ mod composite;
 mod correlation;
 pub(crate) mod dead_letters;
 mod expr;
+mod filtered_versions;
 mod from;
 pub(crate) mod functions;
 mod group_window;

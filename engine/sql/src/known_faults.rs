@@ -1,7 +1,10 @@
 //! Finds what is wrong with a plan that an earlier release has stored.
 
+use std::collections::BTreeMap;
+
 use weir_connectors_api::ConnectorRegistry;
 use weir_proto::v1::JobGraph;
+use weir_proto::v1::operator::Kind;
 
 use crate::plan::old_rows;
 
@@ -12,14 +15,54 @@ pub fn known_fault(graph: &JobGraph, connectors: ConnectorRegistry) -> Option<St
             "a release before 0.4.0 has made it, so it lacks the planner's later corrections";
         return Some(cause.to_owned());
     }
+    if weir_upgrade::is_before_0_5(graph)
+        && let Some(cause) = racing_sinks(graph).or_else(|| erased_versions(graph))
+    {
+        return Some(cause);
+    }
     let refusal = old_rows::check(graph, connectors).err()?;
     Some(refusal.to_string())
 }
 
+fn racing_sinks(graph: &JobGraph) -> Option<String> {
+    let mut deleting = BTreeMap::new();
+    graph.operators().find_map(|operator| {
+        let Some(Kind::Sink(sink)) = &operator.kind else {
+            return None;
+        };
+        let deletes = old_rows::is_updating(operator) && !sink.primary_key.is_empty();
+        let earlier = deleting.insert((&sink.table, &sink.options), deletes)?;
+        (earlier || deletes).then(|| {
+            format!(
+                "each INSERT into '{}' has its own sink, which can delete a row that has moved to another INSERT",
+                sink.table
+            )
+        })
+    })
+}
+
+fn erased_versions(graph: &JobGraph) -> Option<String> {
+    let kinds = || {
+        graph
+            .operators()
+            .filter_map(|operator| operator.kind.as_ref())
+    };
+    let has_versions = kinds().any(|kind| {
+        matches!(kind, Kind::TemporalJoin(join) if !join.processing_time && !join.newest_only)
+    });
+    let has_deletions = graph.operators().any(|operator| {
+        let is_timed =
+            matches!(&operator.kind, Some(Kind::Source(source)) if source.watermark.is_some());
+        is_timed && old_rows::is_updating(operator)
+    });
+    (has_versions && has_deletions).then(|| {
+        "in its temporal join, a deletion erases a version from the time at which that began"
+            .to_owned()
+    })
+}
+
 #[cfg(test)]
 mod tests {
-    use weir_proto::v1::operator::Kind;
-
     use super::*;
     use crate::testing::CONNECTORS;
     use crate::{SessionDefaults, plan_script};

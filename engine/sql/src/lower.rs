@@ -5,6 +5,7 @@ mod batch_over;
 pub(crate) mod bridge;
 mod changelog;
 mod dead_letters;
+mod deletion_times;
 mod empty_results;
 mod encode;
 pub(crate) mod graph;
@@ -59,6 +60,7 @@ pub(crate) fn lower(
     lowering.settle_empty_results(&sinks)?;
     lowering.settle_update_before(sinks.iter().map(SinkPlan::needs_update_before).collect());
     lowering.settle_unknown_retractions(sinks.iter().map(SinkPlan::is_keyed).collect());
+    lowering.settle_deletion_times();
     lowering.settle_match_watermarks();
     lowering.settle_observers()?;
     lowering.settle_match_arguments();

@@ -2,6 +2,7 @@
 //!
 //! DataFusion's optimizer is not used: its rules reshape aggregates and joins in ways that have other state and other changelogs.
 
+mod arrival_order;
 mod batch;
 mod cut_keys;
 pub(crate) mod determinism;

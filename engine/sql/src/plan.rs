@@ -7,6 +7,7 @@ pub(crate) mod merged;
 pub(crate) mod old_rows;
 mod result_order;
 pub(crate) mod schema;
+mod shared_tables;
 
 use std::sync::Arc;
 
@@ -144,8 +145,7 @@ fn plan_text(context: &PlanContext<'_>, explained: &Explain) -> Result<String> {
 
 /// The plan that returns a query's rows to the client.
 fn collected(context: &PlanContext<'_>, query: &RelRef) -> Result<SinkPlan> {
-    let options = context.options;
-    determinism::resolved(options, query, |query| {
+    determinism::resolved(context, query, |query| {
         optimize(context, query).map(sink::collect)
     })
 }
@@ -164,7 +164,7 @@ fn sinks(context: &PlanContext<'_>, inserts: &[Insert]) -> Result<Vec<SinkPlan>>
         .map(|insert| {
             overwrite::check_mode(insert, options)?;
             let query = Binder::new(context).query(&insert.query)?;
-            determinism::resolved(options, &query, |query| {
+            determinism::resolved(context, &query, |query| {
                 let mut bound = bind::sink::bind(context, insert, query.clone())?;
                 bound.rel = optimize(context, &bound.rel)?;
                 let mut plan = bind::sink::connect(context, insert, bound)?;
@@ -172,7 +172,6 @@ fn sinks(context: &PlanContext<'_>, inserts: &[Insert]) -> Result<Vec<SinkPlan>>
                     .and_then(|()| bind::history::check_sink(context, &plan))
                     .and_then(|()| materialize::settle(context, &mut plan, insert.on_conflict))
                     .map_err(|error| error.at(&insert.target))?;
-                normalization::remove_if_needless(&mut plan);
                 Ok(plan)
             })
         })
@@ -183,12 +182,14 @@ fn sinks(context: &PlanContext<'_>, inserts: &[Insert]) -> Result<Vec<SinkPlan>>
 
 fn physical_plan(
     context: &PlanContext<'_>,
-    mut sinks: Vec<SinkPlan>,
+    sinks: Vec<SinkPlan>,
     dead_letters: Option<v1::Sink>,
 ) -> Result<PhysicalPlan> {
     if let Some(sink) = &dead_letters {
         overwrite::check_dead_letters(sink, &sinks)?;
     }
+    let mut sinks = shared_tables::combine(context, sinks)?;
+    sinks.iter_mut().for_each(normalization::remove_if_needless);
     share_sources(&mut sinks)?;
     lower(context, sinks, dead_letters)
 }

@@ -47,6 +47,11 @@ pub fn is_before_0_4(graph: &v1::JobGraph) -> bool {
     graph.format_version < 5
 }
 
+/// Whether a release before 0.5.0 has planned it.
+pub fn is_before_0_5(graph: &v1::JobGraph) -> bool {
+    graph.format_version < 6
+}
+
 /// Whether it is a native plan of a release before 0.4.0. Those planners have faults that change results and leave no trace in the
 /// graph, such as a constant that has wrapped around.
 pub fn lacks_corrections(graph: &v1::JobGraph) -> bool {

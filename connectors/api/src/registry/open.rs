@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use arrow::datatypes::{Schema, SchemaRef};
+use weir_dataflow::types::{LogicalField, LogicalType, METADATA_KEY};
 use weir_dataflow::{Error, LookupTable, OperatorInfo, Result, SinkWriter, SourceReader};
 use weir_proto::v1;
 
@@ -31,6 +33,12 @@ impl ConnectorRegistry {
                 return history.open(self, spec, context);
             }
             history::forget(spec, &mut context)?;
+        }
+        if spec.deletion_times.is_some()
+            && spec.python_steps.is_empty()
+            && let Some(key) = factory.change_time_key(&spec.options)
+        {
+            context.schema = with_change_time(&context.schema, key);
         }
         let spec = &self.resolved(spec, &context.access, &context.info)?;
         let reader = self.reader(&spec.connector, &spec.options);
@@ -116,4 +124,14 @@ impl ConnectorRegistry {
             ..spec.clone()
         })
     }
+}
+
+/// The source operator takes this last column off again.
+fn with_change_time(read: &Schema, key: &str) -> SchemaRef {
+    let field = LogicalField::nullable(LogicalType::TimestampLtz(3)).to_field("$change_time");
+    let mut marks = field.metadata().clone();
+    marks.insert(METADATA_KEY.to_owned(), key.to_owned());
+    let mut fields = read.fields().to_vec();
+    fields.push(Arc::new(field.with_metadata(marks)));
+    Arc::new(Schema::new_with_metadata(fields, read.metadata().clone()))
 }

@@ -77,6 +77,10 @@ impl ConnectorFactory for Factory {
         option_classes::with_shared(option_classes::KINESIS)
     }
 
+    fn change_time_key(&self, options: &Options) -> Option<&'static str> {
+        weir_connectors_formats::change_time_key(options)
+    }
+
     fn location(&self, options: &Options) -> Location {
         let region = options.get("aws.region").map(|region| region.trim());
         let streams = list(options, "stream.arn").chain(list(options, "stream"));

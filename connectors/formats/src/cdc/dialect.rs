@@ -52,6 +52,8 @@ pub struct Dialect {
     pub(super) has_schema_include: bool,
     pub(super) has_table_filter: bool,
     pub(super) metadata: &'static [Metadata],
+    /// The key of the metadata that says when the database has made the change.
+    pub(super) change_time_key: &'static str,
     /// The JSON text before and after a written row.
     pub(super) insert_text: [&'static str; 2],
     pub(super) delete_text: [&'static str; 2],
@@ -145,6 +147,7 @@ pub static DEBEZIUM: Dialect = Dialect {
         Metadata::new("value.source.table", "source", TextEntry("table")),
         Metadata::new("value.source.properties", "source", TextMap),
     ],
+    change_time_key: "value.source.timestamp",
     insert_text: [r#"{"before":null,"after":"#, r#","op":"c"}"#],
     delete_text: [r#"{"before":"#, r#","after":null,"op":"d"}"#],
     update_text: [r#"{"before":"#, r#","after":"#, r#","op":"u"}"#],
@@ -192,6 +195,7 @@ pub static CANAL: Dialect = Dialect {
         Metadata::new("value.ingestion-timestamp", "ts", Millis),
         Metadata::new("value.event-timestamp", "es", Millis),
     ],
+    change_time_key: "value.event-timestamp",
     insert_text: [r#"{"data":["#, r#"],"type":"INSERT"}"#],
     delete_text: [r#"{"data":["#, r#"],"type":"DELETE"}"#],
     update_text: [r#"{"old":["#, r#"],"data":["#, r#"],"type":"UPDATE"}"#],
@@ -235,6 +239,7 @@ pub static MAXWELL: Dialect = Dialect {
         ),
         Metadata::new("value.ingestion-timestamp", "ts", Seconds),
     ],
+    change_time_key: "value.ingestion-timestamp",
     insert_text: [r#"{"data":"#, r#","type":"insert"}"#],
     delete_text: [r#"{"data":"#, r#","type":"delete"}"#],
     update_text: [r#"{"old":"#, r#","data":"#, r#","type":"update"}"#],

@@ -6,10 +6,11 @@ use arrow::array::{Array, ArrayRef, AsArray, Int64Array, StringArray};
 use arrow::compute::cast;
 use arrow::compute::kernels::numeric::mul;
 use arrow::datatypes::{DataType, Field, Schema};
+use weir_connectors_api::Options;
 use weir_dataflow::types::{LogicalField, LogicalType, METADATA_KEY};
 use weir_dataflow::{Error, Result};
 
-use super::Dialect;
+use super::{CANAL, DEBEZIUM, Dialect, MAXWELL};
 use crate::cells::entries;
 
 /// A metadata column and the field of the event that it comes from.
@@ -39,6 +40,14 @@ pub(super) enum Conversion {
 /// Whether the format of the record's value, rather than the connector, provides this metadata.
 pub fn is_of_value(key: &str) -> bool {
     key.starts_with("value.")
+}
+
+/// See [`weir_connectors_api::ConnectorFactory::change_time_key`].
+pub fn change_time_key(options: &Options) -> Option<&'static str> {
+    let format = options.get("format").or(options.get("value.format"))?;
+    let mut dialects = [&DEBEZIUM, &CANAL, &MAXWELL].into_iter();
+    let dialect = dialects.find(|dialect| dialect.name == format)?;
+    Some(dialect.change_time_key)
 }
 
 /// The key of a column that the format fills with metadata.

@@ -27,7 +27,7 @@ pub use dialect::{CANAL, DEBEZIUM, Dialect, MAXWELL};
 use encode::JsonChangeEncoder;
 pub(super) use encode::debezium_encoder;
 use filter::{RecordFilter, TableFilter};
-pub use metadata::is_of_value;
+pub use metadata::{change_time_key, is_of_value};
 pub(super) use rules::ChangeRules;
 pub use updates::{Updates, event_rows};
 use weir_connectors_api::OptionReader;

@@ -1,13 +1,16 @@
 //! Computes a table's columns from the rows of its connector, and filters them. The connector's watermarks pass unchanged.
 
+use weir_common::ids::CheckpointId;
 use weir_dataflow::schema::decode_schema;
 use weir_dataflow::{
     Batch, Context, Emitted, External, KeyedState, OpenContext, Operator, Output, Pipeline, Result,
+    SnapshotPart,
 };
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
 
 use crate::calc::SourceSteps;
+use crate::deletion_times::DeletionTimes;
 use crate::failed_rows::FailedRows;
 use crate::key_changes::KeyChanges;
 use crate::python::SourceCalls;
@@ -17,6 +20,7 @@ pub struct JarSource {
     calls: SourceCalls,
     has_worker: bool,
     key_changes: KeyChanges,
+    deletion_times: Option<DeletionTimes>,
     steps: SourceSteps,
     failed: FailedRows,
     watermark_ms: i64,
@@ -32,10 +36,16 @@ impl JarSource {
         };
         let read = decode_schema(spec.projection_input())?;
         let is_call = |step: &v1::Operator| matches!(step.kind, Some(Kind::PythonCalc(_)));
+        let deletion_times = DeletionTimes::of(&spec, context)?;
+        let key_changes = match deletion_times {
+            Some(_) => KeyChanges::default(),
+            None => KeyChanges::new(&spec, &read)?,
+        };
         Ok(Self {
             calls,
             has_worker: spec.python_steps.iter().any(is_call),
-            key_changes: KeyChanges::new(&spec, &read)?,
+            key_changes,
+            deletion_times,
             steps: SourceSteps::new(&spec, &read, context)?,
             failed: FailedRows::new(&context.info),
             watermark_ms: i64::MIN,
@@ -46,7 +56,7 @@ impl JarSource {
         // The filter may call CURRENT_WATERMARK.
         weir_expr::functions::set_watermark(self.watermark_ms);
         let Some(projector) = &self.steps.projector else {
-            return self.steps.finish.emit(batch, out);
+            return self.finish(batch, out);
         };
         let parts = self.failed.isolate(batch.data(), |range| {
             let read = batch.slice(range.start, range.len());
@@ -56,7 +66,14 @@ impl JarSource {
         if parts.is_empty() {
             return Ok(());
         }
-        self.steps.finish.emit(Batch::concat(&parts)?, out)
+        self.finish(Batch::concat(&parts)?, out)
+    }
+
+    fn finish(&mut self, mut projected: Batch, out: &mut dyn Output) -> Result<()> {
+        if let Some(times) = &mut self.deletion_times {
+            projected = times.date(None, projected, None)?;
+        }
+        self.steps.finish.emit(projected, out)
     }
 }
 
@@ -79,6 +96,14 @@ impl Operator for JarSource {
     fn watermark(&mut self, watermark_ms: i64, _: &mut Context<'_>) -> Result<i64> {
         self.watermark_ms = watermark_ms;
         Ok(watermark_ms)
+    }
+
+    fn snapshot(&mut self, _: CheckpointId, _: &mut Context<'_>) -> Result<SnapshotPart> {
+        let times = self.deletion_times.as_ref();
+        Ok(SnapshotPart {
+            states: times.map_or_default(|times| times.states(|_| None)),
+            deferred: None,
+        })
     }
 
     fn external(&mut self) -> Option<&mut dyn External> {

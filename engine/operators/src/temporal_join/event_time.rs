@@ -56,13 +56,13 @@ impl KeyedOperator for TemporalJoin {
         context: &OpenContext,
     ) -> Result<Self> {
         let join = join_of(spec)?;
-        let (left_time, right_time) = (spec.left_time as usize, spec.right_time as usize);
+        let left_time = spec.left_time as usize;
         Ok(Self {
             pairing: Pairing::new(join, context)?,
             left_time,
             pending: TimeBuffer::new(&pending, left_time, context)?,
             waiting: pending.schema().clone(),
-            versions: Versions::new(&versions, (right_time, spec.newest_only), context)?,
+            versions: Versions::new(&versions, spec, context)?,
             next_row: next_row(context)?,
             watermark_ms: i64::MIN,
             previous_ms: i64::MIN,

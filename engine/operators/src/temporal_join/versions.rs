@@ -12,6 +12,7 @@ use weir_dataflow::key::{EncodedKeys, KeyEncoder};
 use weir_dataflow::row_problems::{Occurrence, ProblemKind, Reporter};
 use weir_dataflow::{Batch, Error, OpenContext, Result, RowKind};
 use weir_layout::tables::Rows;
+use weir_proto::v1;
 
 use super::joined_keys::JoinedKeys;
 use crate::codec::ordered;
@@ -26,6 +27,8 @@ pub struct Versions {
     time_column: usize,
     /// A version that arrives after a later one is dropped.
     newest_only: bool,
+    /// See [`v1::TemporalJoin::has_deletion_times`].
+    has_deletion_times: bool,
     /// Slots that [`Self::find`] was asked for since the last watermark.
     asked: Vec<u32>,
     pub joined: JoinedKeys,
@@ -43,11 +46,8 @@ fn note(time_ms: i64, deleted: bool) -> [u8; 9] {
 }
 
 impl Versions {
-    pub fn new(
-        declared: &Rows,
-        (time_column, newest_only): (usize, bool),
-        context: &OpenContext,
-    ) -> Result<Self> {
+    pub fn new(declared: &Rows, spec: &v1::TemporalJoin, context: &OpenContext) -> Result<Self> {
+        let time_column = spec.right_time as usize;
         let schema = declared.key.schema().clone();
         let table = RowTable::new(declared, context)?;
         let table = table.with_notes(move |columns, _| {
@@ -66,7 +66,8 @@ impl Versions {
             table,
             schema,
             time_column,
-            newest_only,
+            newest_only: spec.newest_only,
+            has_deletion_times: spec.has_deletion_times,
             asked: Vec::new(),
             joined: JoinedKeys::new(context.memory_bytes),
             no_version: reporter(ProblemKind::NoVersion),
@@ -91,11 +92,14 @@ impl Versions {
                 continue;
             }
             let (slot, time_ms) = (self.keys.slots[row], times.value(row));
+            let is_deletion = batch.kind(row) == RowKind::Delete;
+            if self.has_deletion_times && !is_deletion {
+                self.undo_later_deletion(slot, time_ms);
+            }
             let (passed, list) = (self.passed(slot, time_ms), self.table.list(slot));
             if self.newest_only && passed < list.len() {
                 continue;
             }
-            let is_deletion = batch.kind(row) == RowKind::Delete;
             let (note, bytes) = (note(time_ms, is_deletion), self.rows.get(row));
             let known = (list[..passed].last().copied())
                 .filter(|id| self.table.note(*id)[..8] == note[..8]);
@@ -124,6 +128,19 @@ impl Versions {
         Ok(())
     }
 
+    /// A row that is inserted again with an old time is the current one, so it replaces the versions from that time on.
+    fn undo_later_deletion(&mut self, slot: u32, time_ms: i64) {
+        let versions = self.table.list(slot);
+        if versions.last().is_some_and(|id| self.is_deletion(*id)) {
+            let later = self.passed(slot, time_ms)..versions.len();
+            self.table.remove(slot, later);
+        }
+    }
+
+    fn is_deletion(&self, version: RowId) -> bool {
+        self.table.note(version)[8] != 0
+    }
+
     /// The number of a key's versions up to a time.
     fn passed(&self, slot: u32, time_ms: i64) -> usize {
         let last = note(time_ms, true);
@@ -144,7 +161,7 @@ impl Versions {
         self.asked.extend(&self.keys.slots);
         let found = self.keys.slots.iter().zip(times).map(|(slot, time_ms)| {
             let last = self.table.list(*slot)[..self.passed(*slot, *time_ms)].last()?;
-            (self.table.note(*last)[8] == 0).then_some(*last)
+            (!self.is_deletion(*last)).then_some(*last)
         });
         Ok(found.collect())
     }

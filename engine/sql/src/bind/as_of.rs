@@ -13,7 +13,7 @@ use super::java::table;
 use super::join::equality;
 use super::query::Binder;
 use super::scope::Scope;
-use super::{call, scan};
+use super::{call, filtered_versions, scan};
 use crate::catalog::{Relation, Table};
 use crate::context::PlanContext;
 use crate::error::{Result, SqlError};
@@ -261,7 +261,11 @@ impl AsOf {
         }
         let is_looked_up = matches!(&self.rel.op, RelOp::Scan(scan) if scan.looked_up);
         match (self.time, self.settings) {
-            (Time::Event(time), _) => by_version(kind, left, self.rel, time, conditions),
+            (Time::Event(time), _) => {
+                filtered_versions::join(left, self.rel, conditions, |left, right, conditions| {
+                    by_version(kind, left, right, time, conditions)
+                })
+            }
             (Time::Derived(time, place), _) if !derives_from_proctime(&left, time) => {
                 Err(no_time_attribute(place))
             }
@@ -317,7 +321,8 @@ fn by_version(
         newest_only: all.is_some(),
     };
     let as_versions = |changes| match changes {
-        KeyedChanges::Events => KeyedChanges::Versions,
+        KeyedChanges::Events | KeyedChanges::ExpiringEvents => KeyedChanges::Versions,
+        KeyedChanges::Upserts => KeyedChanges::UpsertVersions,
         other => other,
     };
     let right = all.unwrap_or_else(|| normalized_as(&right, as_versions));

@@ -373,7 +373,7 @@ pub(super) fn distinct(rel: RelRef) -> RelRef {
 }
 
 /// UNION ALL.
-fn union(context: &PlanContext<'_>, left: RelRef, right: RelRef) -> Result<RelRef> {
+pub(crate) fn union(context: &PlanContext<'_>, left: RelRef, right: RelRef) -> Result<RelRef> {
     let (sides, columns) = same_columns(context, "UNION", left, right)?;
     let window = sides[0]
         .window

@@ -48,7 +48,11 @@ impl Lowering<'_> {
         let keys = encode::indexes(key);
         // An expired row would be counted again at its next update, and never be deleted.
         let is_lasting = matches!(changes, KeyedChanges::Events | KeyedChanges::Versions);
-        let expires = !is_lasting && changes != KeyedChanges::LastingUpserts;
+        let has_versions = matches!(
+            changes,
+            KeyedChanges::Versions | KeyedChanges::UpsertVersions
+        );
+        let expires = !is_lasting && !has_versions && changes != KeyedChanges::LastingUpserts;
         let mut columns = input.columns.iter();
         let time = columns.position(|column| column.time == Some(TimeAttribute::Rowtime));
         let spec = v1::ChangelogNormalize {
@@ -60,9 +64,7 @@ impl Lowering<'_> {
             forwards_unknown: matches!(changes, KeyedChanges::OneRow | KeyedChanges::Events),
             captured: is_lasting || changes == KeyedChanges::ExpiringEvents,
             emits_unchanged: is_lasting && self.state_ttl_ms() > 0,
-            version_time_column: time
-                .filter(|_| changes == KeyedChanges::Versions)
-                .map(encode::index),
+            version_time_column: time.filter(|_| has_versions).map(encode::index),
         };
         let meaning = meaning::normalize(key, &input.columns);
         let inputs = exchange(&inputs, 0, &keys);

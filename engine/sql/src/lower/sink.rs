@@ -66,7 +66,7 @@ impl Lowering<'_> {
             // Earlier releases wrote upserts with the jar, and only the UID shows that their query is unchanged.
             node.meaning.push_str(meaning::IN_JAR);
         }
-        // Two INSERTs into one table are two sinks: no search for an equal one.
+        // Two equal INSERTs write their rows twice, so their sinks are not shared.
         self.nodes.push(node);
         Ok(())
     }

@@ -10,7 +10,7 @@ use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
 
 use super::identity::meaning;
-use super::{Lowering, bridge, encode, own_parallelism, properties, python};
+use super::{Lowering, bridge, deletion_times, encode, own_parallelism, properties, python};
 use crate::catalog::{ColumnKind, Table};
 use crate::context::PlanContext;
 use crate::error::{Result, SqlError};
@@ -57,7 +57,10 @@ impl Lowering<'_> {
         } else {
             python::source_projection(scan, &read, &rel.columns)?
         };
+        // The changes of a key are spread over the files, so one subtask reads all of them in order.
+        let single = connector(table)? == "filesystem" && rel.updating;
         let source = v1::Source {
+            deletion_times: deletion_times::of(context, rel, scan, single),
             python_steps,
             filled_columns: filled_columns(self.context, scan),
             history: history(self.context, scan)?.map(Box::new),
@@ -66,8 +69,6 @@ impl Lowering<'_> {
             watermark,
             ..plain_source(self.context, &scan.table, &scan.read)?
         };
-        // The changes of a key are spread over the files, so one subtask reads all of them in order.
-        let single = source.connector == "filesystem" && rel.updating;
         let name = format!("Source: {}", source.table);
         // What is read of a table may change, its splits are the same.
         let meaning = meaning::table(&source.table, &source.connector);

@@ -6,8 +6,9 @@ use weir_common::settings::NON_DETERMINISTIC_UPDATES;
 use weir_dataflow::types::{LogicalField, LogicalType};
 use weir_proto::v1::JoinKind;
 
+use super::arrival_order;
+use crate::context::PlanContext;
 use crate::error::{Result, SqlError};
-use crate::options::SessionOptions;
 use crate::rel::determinism::{Cause, findings};
 use crate::rel::expr::column;
 use crate::rel::inputs::{input_ref, replace_inputs};
@@ -17,10 +18,11 @@ use crate::rel::{Aggregate, Join, KeyedChanges, Rel, RelOp, RelRef, Unnest, keys
 /// Makes a sink's plan from a query with `plan`. With TRY_RESOLVE, it stores the rows whose retractions could differ, and refuses
 /// what remains non-deterministic.
 pub(crate) fn resolved(
-    options: &SessionOptions,
+    context: &PlanContext<'_>,
     query: &RelRef,
     plan: impl Fn(&RelRef) -> Result<SinkPlan>,
 ) -> Result<SinkPlan> {
+    let options = context.options;
     let mut sink = plan(query)?;
     if options.is_batch() || options.value(&NON_DETERMINISTIC_UPDATES) != "TRY_RESOLVE" {
         return Ok(sink);
@@ -37,6 +39,10 @@ pub(crate) fn resolved(
     if has_lookup(&sink) {
         sink.rel = walk::bottom_up(&sink.rel, |rel| by_row(&rel).unwrap_or(rel));
     }
+    if !findings(&sink).is_empty() {
+        let rewrite = |rel| arrival_order::rewrite(context, rel);
+        sink.rel = walk::try_bottom_up(&sink.rel, rewrite)?;
+    }
     if !sink.is_keyed()
         && !findings(&sink).is_empty()
         && let Some(key) = keys::upsert_key(&sink.rel)
@@ -52,7 +58,7 @@ pub(crate) fn resolved(
 }
 
 /// Makes each retraction repeat what was emitted for its key.
-fn stored(input: RelRef, key: Vec<usize>, changes: KeyedChanges) -> RelRef {
+pub(crate) fn stored(input: RelRef, key: Vec<usize>, changes: KeyedChanges) -> RelRef {
     let (columns, window) = (input.columns.clone(), input.window);
     Rel::new(
         RelOp::ChangelogNormalize(input, key, changes),

@@ -25,7 +25,6 @@ pub(crate) fn settle(
 ) -> Result<()> {
     let options = context.options;
     let by_key = plan.is_keyed();
-    let is_read_by_key = plan.partitions_changelog && !plan.primary_key.is_empty();
     let is_unique = keys::is_unique_on(&plan.rel, &plan.primary_key);
     let wanted = options.value(&UPSERT_MATERIALIZE);
     let kept = match on_conflict {
@@ -55,7 +54,7 @@ pub(crate) fn settle(
             .hint("add ON CONFLICT DO DEDUPLICATE after the query"));
         }
         Some(OnConflict::Nothing) if !is_unique => Some("FIRST_VALUE"),
-        _ if !(by_key || is_read_by_key) || wanted == "NONE" => None,
+        _ if !plan.applies_by_key() || wanted == "NONE" => None,
         _ if wanted == "FORCE" || (plan.rel.updating && !is_unique) => Some(LAST_ROW),
         _ => None,
     };
@@ -77,13 +76,13 @@ pub(crate) fn settle(
 }
 
 /// Paimon refuses Flink's materializer, but cannot see Weir's.
-fn merging_option(plan: &SinkPlan) -> Option<&str> {
+pub(crate) fn merging_option(plan: &SinkPlan) -> Option<&str> {
     let description = plan.jar.as_ref()?.description.as_ref()?;
     Some(description.merged_by.as_str()).filter(|option| !option.is_empty())
 }
 
 /// A GROUP BY the key that keeps one whole row. A ROW is never NULL, so none of them is passed over.
-fn one_a_key(
+pub(crate) fn one_a_key(
     context: &PlanContext<'_>,
     rel: &RelRef,
     key: &[usize],

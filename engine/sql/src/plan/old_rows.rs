@@ -23,7 +23,7 @@ pub(crate) fn check(graph: &JobGraph, connectors: ConnectorRegistry) -> Result<(
     })
 }
 
-fn is_updating(operator: &v1::Operator) -> bool {
+pub(crate) fn is_updating(operator: &v1::Operator) -> bool {
     let properties = operator.properties.as_ref();
     properties.is_some_and(|properties| properties.changelog_mode() == v1::ChangelogMode::Updating)
 }

@@ -25,6 +25,8 @@ pub(crate) enum KeyedChanges {
     ExpiringEvents,
     /// Events that a temporal join takes as versions, so that a deletion keeps its time.
     Versions,
+    /// Upserts that a temporal join takes as versions.
+    UpsertVersions,
     /// The key has one row, which any retraction removes.
     OneRow,
     /// The key has several rows, and any retraction removes them all.

@@ -41,6 +41,11 @@ impl SinkPlan {
         (self.accepts == Accepts::Upsert || is_jar) && !self.primary_key.is_empty()
     }
 
+    /// Whether the sink, or else whoever reads its changelog, applies the changes by the PRIMARY KEY.
+    pub fn applies_by_key(&self) -> bool {
+        self.is_keyed() || (self.partitions_changelog && !self.primary_key.is_empty())
+    }
+
     /// The key by which a changelog is partitioned if the table declares none.
     pub fn unique_key(&self) -> Option<Vec<usize>> {
         if !self.partitions_changelog || !self.primary_key.is_empty() {
