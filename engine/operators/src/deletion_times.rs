@@ -168,3 +168,78 @@ fn item(name: &str, time_ms: i64) -> Bytes {
     item.extend_from_slice(name.as_bytes());
     item.into()
 }
+
+#[cfg(test)]
+mod tests {
+    use arrow::datatypes::DataType;
+    use weir_dataflow::schema::encode_schema;
+    use weir_dataflow::testing::{format_rows, schema};
+    use weir_proto::v1::operator::Kind;
+
+    use super::*;
+    use crate::testing::timed_join::rows;
+    use crate::testing::{Fixture, TIME};
+
+    fn open(subtask: u32, restored: OperatorStates) -> DeletionTimes {
+        let table = schema(&[("k", DataType::Int64), ("v", DataType::Utf8), ("ts", TIME)]);
+        let source = v1::Source {
+            read_schema: encode_schema(&table),
+            table_schema: encode_schema(&table),
+            primary_key: vec![0],
+            deletion_times: Some(v1::DeletionTimes {
+                time_column: 2,
+                ..Default::default()
+            }),
+            ..Default::default()
+        };
+        let fixture = Fixture::new(Kind::Source(source.clone()), &[], table);
+        let mut context = fixture.context(subtask, 2);
+        context.restored = restored;
+        DeletionTimes::of(&source, &context).unwrap().unwrap()
+    }
+
+    fn dated(times: &mut DeletionTimes, split: u32, changes: &str) -> String {
+        let batch = times.date(Some(split), rows(changes), None).unwrap();
+        let rows = format_rows(&batch).unwrap();
+        rows.join("; ").replace("1970-01-01T00:00:", "")
+    }
+
+    #[test]
+    fn a_deletion_is_no_earlier_than_the_changes_before_it_in_its_split() {
+        let mut times = open(0, OperatorStates::default());
+        dated(&mut times, 1, "7 z 50");
+        assert_eq!(
+            dated(&mut times, 0, "1 a 10; 2 b 20; 3 c 15; -D 1 a 10; 4 d 30"),
+            "+I 1 a 10; +I 2 b 20; +I 3 c 15; -D 1 a 20; +I 4 d 30"
+        );
+        assert_eq!(
+            dated(&mut times, 0, "-D 2 b 40; -D 3 c 15"),
+            "-D 2 b 40; -D 3 c 40"
+        );
+    }
+
+    #[test]
+    fn a_changed_key_ends_at_the_time_of_the_new_row() {
+        let mut times = open(0, OperatorStates::default());
+        assert_eq!(
+            dated(
+                &mut times,
+                0,
+                "9 z 50; -U 1 a 10; +U 2 a 20; -U 2 a 20; +U 2 b 30"
+            ),
+            "+I 9 z 50; -D 1 a 20; +I 2 a 20; -U 2 a 20; +U 2 b 30"
+        );
+    }
+
+    #[test]
+    fn a_split_keeps_its_time_in_another_subtask_and_across_a_snapshot_before_its_start() {
+        let mut first = open(1, OperatorStates::default());
+        dated(&mut first, 3, "1 a 10; 2 b 20");
+        let stored = first.states(|_| Some("partition 3".to_owned()));
+        let mut last = open(1, open(0, stored).states(|_| None));
+        last.start(0, Some("partition 3".to_owned()));
+        last.start(1, Some("partition 4".to_owned()));
+        assert_eq!(dated(&mut last, 0, "-D 1 a 10"), "-D 1 a 20");
+        assert_eq!(dated(&mut last, 1, "-D 5 a 10"), "-D 5 a 10");
+    }
+}

@@ -16,6 +16,7 @@ mod plans;
 mod quiet;
 mod random_queries;
 mod refusals;
+mod shared_tables;
 mod stored_layouts;
 mod timed_joins;
 mod uids;

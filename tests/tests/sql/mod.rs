@@ -7,3 +7,4 @@ mod nexmark_cluster;
 mod nexmark_embedded;
 mod nexmark_rescaled;
 mod nexmark_restored;
+mod versions;

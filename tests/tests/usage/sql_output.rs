@@ -35,6 +35,20 @@ fn a_bounded_query_prints_the_released_table_whatever_its_width() {
 }
 
 #[test]
+fn the_first_rows_by_an_order_are_printed_in_that_order() {
+    let script =
+        "CREATE TABLE t (n INT) WITH ('connector' = 'datagen', 'fields.n.kind' = 'sequence',
+          'fields.n.start' = '1', 'fields.n.end' = '5000');
+        SELECT n FROM t ORDER BY n DESC LIMIT 3;
+        SELECT n FROM t WHERE n < 13 ORDER BY MOD(n * 5, 13) DESC LIMIT 3;
+        (SELECT MOD(n, 7) AS k FROM t GROUP BY MOD(n, 7) ORDER BY SUM(n) DESC LIMIT 3);";
+    assert_eq!(
+        output(&["--format", "csv"], script),
+        "n\n5000\n4999\n4998\nn\n5\n10\n2\nk\n2\n1\n0\n"
+    );
+}
+
+#[test]
 #[ignore = "long: make test-full"]
 fn rows_come_as_csv_or_vertical_records() {
     let query = r#"SELECT 1 AS id, 'a,"b"' AS text, CAST(NULL AS INT) AS nothing;"#;

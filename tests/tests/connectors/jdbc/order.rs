@@ -241,6 +241,27 @@ fn an_update_of_a_join_key_deletes_nothing(database: &Database) {
     assert_eq!(sales, ["3,100"]);
 }
 
+/// Each key passes through both INSERTs. Only the first reads the clock, so its retractions differ from its rows.
+#[test]
+fn a_row_that_moves_between_two_inserts_stays() {
+    let database = postgres();
+    database.run("CREATE TABLE moved (id INT PRIMARY KEY, n BIGINT, seen BIGINT)");
+    sql(&format!(
+        "SET 'parallelism.default' = '2'; {}
+         CREATE TABLE moved (id INT PRIMARY KEY NOT ENFORCED, n BIGINT, seen BIGINT) {};
+         CREATE VIEW counts AS SELECT MOD(n, 100) AS id, COUNT(*) AS n FROM numbers GROUP BY MOD(n, 100);
+         EXECUTE STATEMENT SET BEGIN
+           INSERT INTO moved SELECT id, n, UNIX_TIMESTAMP() FROM counts WHERE n = 1;
+           INSERT INTO moved SELECT id, n, 0 FROM counts WHERE n = 2;
+         END;",
+        numbers(200, 150),
+        database.with("moved", "")
+    ))
+    .fine();
+    let rows = database.rows("SELECT n, COUNT(*) FROM moved GROUP BY n");
+    assert_eq!(rows, ["2,100"]);
+}
+
 fn two_spellings_of_a_key_keep_their_order(database: &Database) {
     database.run(
         "CREATE TABLE codes (code CHAR(3) PRIMARY KEY, n INT); INSERT INTO codes VALUES ('a', 1)",
