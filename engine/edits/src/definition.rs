@@ -13,6 +13,7 @@ use std::sync::Arc;
 
 use arrow::datatypes::Field;
 use weir_dataflow::types::LogicalType;
+use weir_expr::width::declared_type;
 use weir_proto::v1::expression_node::{Binary, Case, Unary, literal};
 use xxhash_rust::xxh3::Xxh3;
 
@@ -262,7 +263,7 @@ impl Definition {
             past,
             doubt,
             functions,
-            ..Self::new(op, Vec::new(), LogicalType::from_field(field), &text)
+            ..Self::new(op, Vec::new(), declared_type(field), &text)
         }
     }
 

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use arrow::datatypes::{FieldRef, Schema, SchemaRef};
+use arrow::datatypes::{Field, FieldRef, Schema, SchemaRef};
 use prost::Message as _;
 use weir_dataflow::Result;
 use weir_dataflow::agg::stored_name;
 use weir_dataflow::schema::decode_schema;
 use weir_dataflow::types::{LogicalType, METADATA_KEY};
+use weir_expr::width::{declared_if_wide, declared_type};
 use weir_layout::tables::{PACKED_ROW, kind_text};
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
@@ -66,8 +67,18 @@ pub(crate) fn fitted(mut columns: Vec<Definition>, schema: &Schema) -> Vec<Defin
     columns.resize(schema.fields().len(), Definition::default());
     let pairs = columns.into_iter().zip(schema.fields());
     pairs
-        .map(|(column, field)| column.or_of_type(LogicalType::from_field(field)))
+        .map(|(column, field)| as_declared(column, field))
         .collect()
+}
+
+/// Leaves out the width in which a number travels, which changes no value.
+fn as_declared(column: Definition, field: &Field) -> Definition {
+    let is_widened = declared_if_wide(field).is_some_and(|it| column.data_type() != Some(&it));
+    let column = match (column.op(), column.operands()) {
+        (Op::Convert, [number]) if is_widened => number.clone(),
+        _ => column,
+    };
+    column.or_of_type(declared_type(field))
 }
 
 /// The columns that a connector delivers.

@@ -161,6 +161,10 @@ fn count(expr: &Expr, always: bool, seen: &mut HashMap<Expr, Seen>) -> Option<us
         size = size.zip(child_size).map(|(a, b)| a + b);
     }
     let size = size.filter(|_| !expr.is_volatile_node())?;
+    // A column of its type could not hold what its consumers can take.
+    if crate::can_exceed(expr) {
+        return Some(size);
+    }
     let entry = seen.entry(Arc::clone(expr)).or_default();
     entry.size = size;
     entry.times += 1;

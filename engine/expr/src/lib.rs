@@ -25,9 +25,11 @@ mod testing;
 pub mod tree;
 pub mod type_text;
 mod value;
+pub mod width;
 
 pub use error::{ExprError, Result};
 pub use exec::risks::{Risk, RiskyCall, risky_calls};
+pub use exec::wide::can_exceed;
 pub use exec::{can_fail, can_only_overflow, is_volatile};
 pub use filter::filter_rows;
 pub use size::{bytes as column_bytes, row_bytes};

@@ -25,6 +25,7 @@ mod rank;
 mod retractions;
 mod sink;
 mod source;
+mod width;
 mod window_rank;
 
 use std::collections::{BTreeMap, HashMap};
@@ -65,6 +66,7 @@ pub(crate) fn lower(
     lowering.settle_observers()?;
     lowering.settle_match_arguments();
     lowering.settle_window_ranks();
+    lowering.nodes = width::settle(lowering.nodes)?;
     if let Some(sink) = dead_letters {
         lowering.add_dead_letter_sink(sink);
     }

@@ -1,12 +1,13 @@
 //! Opens every stored manifest and compiled plan in the test's process, and checks the savepoints against their jobs.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use weir_connectors::CONNECTORS;
 use weir_proto::v1;
 use weir_sql::{SessionDefaults, StatementResult, parse_script};
 
-use crate::compatibility::release::{data, files, name, read};
+use crate::compatibility::release::{data, entries, files, name, read};
 use crate::compatibility::site::{NOT_NORMALIZED, with_whole_old_rows};
 use crate::compatibility::sql::fixture::Fixture;
 use crate::compatibility::sql::sql_fixtures;
@@ -127,6 +128,21 @@ fn refusals(old: &v1::JobGraph, mut new: v1::JobGraph, directory: &Path) -> Vec<
     let all = of_plan.into_iter().chain(of_script);
     all.map(|refusal| format!("{}: {refusal}", directory.display()))
         .collect()
+}
+
+#[test]
+fn widening_the_stored_numbers_of_an_unchanged_script_is_exact() {
+    for directory in entries(&data().join("release-0.4.0/sql/wide_numbers")) {
+        let new = plan(&read(&directory.join("job.sql"))).unwrap();
+        let stored = manifest(&directory.join("savepoint/_metadata"));
+        let edit = weir_edits::judge(&new, stored, false, CONNECTORS).unwrap();
+        let verdict = edit.verdict.unwrap();
+        let exact = v1::edit_verdict::Kind::Exact;
+        assert_eq!(verdict.kind(), exact, "{directory:?}: {verdict:?}");
+        let uids = |graph| BTreeSet::from_iter(operators(graph).map(|operator| &operator.uid));
+        let old = compiled(&directory);
+        assert!(uids(&old).is_subset(&uids(&new)), "{directory:?}");
+    }
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use arrow::datatypes::Field;
+use arrow::datatypes::{DataType, Field};
 use datafusion_common::ScalarValue;
 use weir_proto::v1;
 use weir_proto::v1::expression_node::{self as node, Binary, Kind};
@@ -96,6 +96,47 @@ pub fn substitute<'a>(
     let mut writer = Writer::default();
     append(&mut writer, expr, replacement)?;
     Ok(finish(writer, expr.text.clone()))
+}
+
+/// A number in another width.
+///
+/// # Errors
+/// If the expression is malformed.
+pub fn cast(number: &v1::Expr, to: &DataType) -> Result<v1::Expr> {
+    let mut writer = Writer::default();
+    append(&mut writer, number, &|_| None)?;
+    push_cast(&mut writer, to);
+    Ok(finish(writer, number.text.clone()))
+}
+
+/// Applies [`cast`] to the columns for which `target` gives a type.
+///
+/// # Errors
+/// If the expression is malformed.
+pub fn cast_columns(
+    expr: &v1::Expr,
+    target: impl Fn(usize) -> Option<DataType>,
+) -> Result<v1::Expr> {
+    let stored = stored(expr)?;
+    let mut writer = Writer::with_types(&reader::types(stored)?);
+    for node in &stored.nodes {
+        let kind = node.kind.clone();
+        let kind = kind.ok_or_else(|| malformed("unknown kind of node"))?;
+        let to = match &kind {
+            Kind::Column(column) => target(column.index as usize),
+            _ => None,
+        };
+        writer.push(kind, node.operands as usize);
+        if let Some(to) = to {
+            push_cast(&mut writer, &to);
+        }
+    }
+    Ok(finish(writer, expr.text.clone()))
+}
+
+fn push_cast(writer: &mut Writer, to: &DataType) {
+    let r#type = writer.type_index(to);
+    writer.push(Kind::Cast(node::Cast { r#type }), 1);
 }
 
 pub(super) fn append<'a>(

@@ -4,15 +4,14 @@ use std::sync::Arc;
 
 use arrow::datatypes::{DataType, Fields, Schema};
 use datafusion_physical_expr::PhysicalExpr;
-use datafusion_physical_expr::expressions::{
-    CaseExpr, CastExpr, Column, IsNotNullExpr, IsNullExpr, Literal,
-};
+use datafusion_physical_expr::expressions::{CaseExpr, Column, IsNotNullExpr, IsNullExpr, Literal};
 use weir_dataflow::schema::decode_schema;
 use weir_proto::v1::Expression;
 use weir_proto::v1::expression_node::{self as node, Kind, Unary};
 
 use super::{MAX_DEPTH, edit, literal, malformed, operators, too_deep};
 use crate::error::Result;
+use crate::exec::wide::Widening;
 use crate::exec::{build, case};
 use crate::functions;
 
@@ -80,7 +79,7 @@ impl Reader<'_> {
             Kind::Cast(cast) => {
                 let [value] = exactly(operands)?;
                 let target = self.data_type(cast.r#type)?.clone();
-                Arc::new(CastExpr::new(value, target, None))
+                build::cast(value, target, self.input)
             }
             Kind::Call(call) => self.call(call, operands)?,
         })
@@ -115,8 +114,8 @@ fn unary(operator: i32, operands: Vec<Expr>, input: &Schema) -> Result<Expr> {
     Ok(match Unary::try_from(operator) {
         Ok(Unary::Not) => build::not(operand),
         Ok(Unary::Negate) => build::negative(operand, input),
-        Ok(Unary::IsNull) => Arc::new(IsNullExpr::new(operand)),
-        Ok(Unary::IsNotNull) => Arc::new(IsNotNullExpr::new(operand)),
+        Ok(Unary::IsNull) => Arc::new(IsNullExpr::new(build::tested(operand))),
+        Ok(Unary::IsNotNull) => Arc::new(IsNotNullExpr::new(build::tested(operand))),
         Ok(Unary::Unspecified) | Err(_) => {
             return Err(malformed(format!("unknown unary operator {operator}")));
         }
@@ -144,6 +143,10 @@ fn case(stored: &node::Case, operands: Vec<Expr>, input: &Schema) -> Result<Expr
         let then = operands.next().map(|value| build::branch(value, input));
         branches.push((when, then.ok_or_else(|| malformed("WHEN lacks its THEN"))?));
     }
-    let case = CaseExpr::try_new(value, branches, otherwise);
-    Ok(case::node(case.map_err(malformed)?, input))
+    let widening = Widening::of(branches.iter().map(|(_, then)| then).chain(&otherwise));
+    let branches = branches.into_iter();
+    let branches = branches.map(|(when, then)| (when, widening.widen(then)));
+    let otherwise = otherwise.map(|value| widening.widen(value));
+    let case = CaseExpr::try_new(value, branches.collect(), otherwise);
+    Ok(widening.narrow(case::node(case.map_err(malformed)?, input)))
 }

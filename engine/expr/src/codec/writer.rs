@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use arrow::datatypes::{DataType, Field, Schema};
+use arrow::datatypes::{DataType, Field, Fields, Schema};
 use datafusion_common::ScalarValue;
 use datafusion_physical_expr::expressions::{
     BinaryExpr, CaseExpr, CastExpr, Column, InListExpr, IsNotNullExpr, IsNullExpr, Literal,
@@ -26,6 +26,14 @@ pub struct Writer {
 }
 
 impl Writer {
+    /// For nodes that refer to these types.
+    pub(super) fn with_types(types: &Fields) -> Self {
+        Self {
+            nodes: Vec::new(),
+            types: Vec::from_iter(types.iter().map(|field| field.data_type().clone())),
+        }
+    }
+
     /// Appends a whole expression. `depth` is 1 for the root.
     pub(super) fn expression(&mut self, expr: &Expr, depth: usize) -> Result<()> {
         if depth > MAX_DEPTH {

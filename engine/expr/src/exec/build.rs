@@ -6,14 +6,15 @@ use arrow::datatypes::{DataType, Schema};
 use datafusion_common::{Result, ScalarValue};
 use datafusion_expr::Operator;
 use datafusion_physical_expr::expressions::{
-    BinaryExpr, InListExpr, Literal, NegativeExpr, NotExpr, lit,
+    BinaryExpr, CastExpr, InListExpr, Literal, NegativeExpr, NotExpr, lit,
 };
 
 use super::float::{Order, is_float};
+use super::wide::{self, Widening, can_exceed};
 use super::{Expr, Kind, Node, can_fail, function_name, is_volatile};
 use crate::coerce::{AS_FLOAT, KNOWN_AS, OF_DECIMAL, arithmetic};
 use crate::functions::{self, Function, NEGATE};
-use crate::size;
+use crate::{size, width};
 
 /// A longer chain becomes one node, which keeps the tree shallow.
 const NESTED_OPERANDS: usize = 4;
@@ -43,9 +44,12 @@ pub(crate) fn binary(
         return Ok(operands.into_iter().skip(1).fold(first, step));
     }
     let is_comparison = operator.negate().is_some();
-    let head = match is_comparison && has_type(&first, input, is_float) {
-        true => float_comparison(first, operator, second),
-        false => Arc::new(BinaryExpr::new(first, operator, second)),
+    let head = if is_comparison && has_type(&first, input, is_float) {
+        float_comparison(first, operator, second)
+    } else {
+        let widening = Widening::of([&first, &second]);
+        let [first, second] = [first, second].map(|operand| widening.widen(operand));
+        Arc::new(BinaryExpr::new(first, operator, second))
     };
     if others.len() + 2 <= NESTED_OPERANDS {
         return Ok(nested(head, operator, others));
@@ -66,11 +70,29 @@ pub(super) fn integer_function(
 
 pub(crate) fn negative(operand: Expr, input: &Schema) -> Expr {
     match (operand.data_type(input), functions::find(NEGATE)) {
-        (Ok(result), Some(negate)) if result.is_integer() || result.is_temporal() => {
+        (Ok(result), Some(negate))
+            if result.is_integer() || result.is_temporal() || can_exceed(&operand) =>
+        {
             call(negate, vec![operand], result)
         }
         _ => Arc::new(NegativeExpr::new(operand)),
     }
+}
+
+/// The planner's own cast, which changes no exact number. It narrows a column that travels in a wider type than its declared one.
+pub(crate) fn cast(value: Expr, to: DataType, input: &Schema) -> Expr {
+    let from = value.data_type(input).ok();
+    match from.as_ref().and_then(width::digits) {
+        Some(from) if can_exceed(&value) || wide::narrows(from, &to) => {
+            wide::resize(value, from, to)
+        }
+        _ => Arc::new(CastExpr::new(value, to, None)),
+    }
+}
+
+/// The operand of a test for NULL.
+pub(crate) fn tested(value: Expr) -> Expr {
+    Widening::of([&value]).widen(value)
 }
 
 fn nested(first: Expr, operator: Operator, others: impl IntoIterator<Item = Expr>) -> Expr {
@@ -153,6 +175,9 @@ pub(crate) fn in_list(
     negated: bool,
     input: &Schema,
 ) -> Result<Expr> {
+    let widening = Widening::of(items.iter().chain([&value]));
+    let value = widening.widen(value);
+    let items = Vec::from_iter(items.into_iter().map(|item| widening.widen(item)));
     let is_key = |item: &Expr| match literal(item) {
         Some(ScalarValue::Float64(Some(number))) => *number != 0.0,
         Some(ScalarValue::Float32(Some(number))) => *number != 0.0,
@@ -187,7 +212,17 @@ pub(crate) fn call(
     mut arguments: Vec<Expr>,
     result: DataType,
 ) -> Expr {
+    let widening = Widening::of(&arguments);
     match (function.sql_name(), arguments.as_slice()) {
+        ("COALESCE" | "IFNULL" | "GREATEST" | "LEAST", _)
+            if let Some(wide) = widening.data_type() =>
+        {
+            let choices = arguments.into_iter().map(|choice| widening.widen(choice));
+            return widening.narrow(call(function, choices.collect(), wide));
+        }
+        ("__times" | "__divide", _) if result.is_temporal() => {
+            arguments = arguments.into_iter().map(wide::as_bigint).collect();
+        }
         ("COALESCE" | "IFNULL", [_, others @ ..]) if others.iter().any(can_fail) => {
             return Node::create(Kind::Coalesce, arguments, result);
         }

@@ -31,7 +31,7 @@ impl Failure {
     }
 }
 
-fn can_overflow(function: &str, arguments: &[Expr], result: &DataType) -> bool {
+pub(super) fn can_overflow(function: &str, arguments: &[Expr], result: &DataType) -> bool {
     let second = arguments.get(1).and_then(literal);
     match (function, result) {
         (_, DataType::Float32 | DataType::Float64) => false,

@@ -87,7 +87,10 @@ pub(super) fn is_cheap(expr: &Expr) -> bool {
             Kind::Call(function) if function.sql_name() == "__like" => {
                 node.operands.iter().skip(1).all(|it| literal(it).is_some())
             }
-            kind => matches!(kind, Kind::Connective(_) | Kind::Float(..)),
+            kind => matches!(
+                kind,
+                Kind::Connective(_) | Kind::Float(..) | Kind::Resize(_)
+            ),
         },
         None => match expr.downcast_ref::<BinaryExpr>() {
             Some(binary) => !matches!(

@@ -12,6 +12,7 @@ pub(crate) mod risks;
 mod sql_text;
 #[cfg(test)]
 mod tests;
+pub(crate) mod wide;
 
 use std::fmt;
 use std::sync::Arc;
@@ -28,6 +29,7 @@ use crate::error::ExprError;
 use crate::functions::{Function, Sequence};
 use crate::size;
 use fallible::Failure;
+use wide::Reach;
 
 type Expr = Arc<dyn PhysicalExpr>;
 
@@ -49,6 +51,8 @@ enum Kind {
     Branch,
     /// Its first operand, or the error whose message is the second.
     Postponed,
+    /// An exact number, whose type has so many digits, in another numeric type.
+    Resize(u8),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -58,6 +62,7 @@ struct Node {
     data_type: DataType,
     /// Of the node and its operands.
     failure: Failure,
+    reach: Reach,
     /// SQL with the original column names, which rewriting the operands would lose.
     text: Arc<str>,
     sequence: Sequence,
@@ -68,11 +73,13 @@ impl Node {
         let own = match kind {
             Kind::Call(function) => Failure::of_call(function, &operands, &data_type),
             Kind::Chain(_) if data_type.is_integer() => Failure::Overflow,
+            Kind::Resize(from) if wide::narrows(from, &data_type) => Failure::Overflow,
             Kind::Postponed => Failure::Invalid,
             _ => Failure::Never,
         };
         Arc::new(Self {
             failure: operands.iter().map(failure).fold(own, Failure::max),
+            reach: Reach::of(kind, &operands, &data_type),
             text: sql_text::of_node(kind, &operands).into(),
             sequence: Sequence::default(),
             kind,
@@ -103,16 +110,10 @@ impl Node {
     fn chain(&self, operator: Operator, batch: &RecordBatch) -> Result<ArrayRef> {
         let [left, right] = [0, 1].map(|index| Arc::new(Column::new("", index)) as Expr);
         let step = BinaryExpr::new(left, operator, right);
-        let function = build::integer_function(operator, &self.data_type);
         let mut result = column(self.operand(0)?, batch)?;
         for operand in self.operands.iter().skip(1) {
-            let next = if let Some(function) = function {
-                let pair = vec![result.into(), operand.evaluate(batch)?];
-                self.invoke(function, pair, batch.num_rows())?
-            } else {
-                let pair = [("left", result), ("right", column(operand, batch)?)];
-                step.evaluate(&RecordBatch::try_from_iter(pair)?)?
-            };
+            let pair = [("left", result), ("right", column(operand, batch)?)];
+            let next = step.evaluate(&RecordBatch::try_from_iter(pair)?)?;
             result = next.into_array(batch.num_rows())?;
         }
         Ok(result)
@@ -142,6 +143,8 @@ impl PhysicalExpr for Node {
     fn evaluate(&self, batch: &RecordBatch) -> Result<ColumnarValue> {
         let operands = self.operands.as_slice();
         Ok(ColumnarValue::Array(match self.kind {
+            Kind::Resize(_) => return self.narrowed(batch),
+            _ if self.reach != Reach::Nowhere => return self.narrowed(batch),
             Kind::Call(function) => return self.call(function, batch),
             Kind::Connective(operator) => Arc::new(guard::connect(operator, operands, batch)?),
             Kind::Coalesce => guard::coalesce(self.operand(0)?, &operands[1..], batch)?,
@@ -221,6 +224,12 @@ pub(crate) fn function_name(expr: &Expr) -> Option<&'static str> {
         Kind::Call(function) => Some(function.sql_name()),
         _ => None,
     }
+}
+
+/// The operand, if the expression only gives it another numeric type.
+fn resized_operand(expr: &Expr) -> Option<&Expr> {
+    let node = expr.downcast_ref::<Node>()?;
+    (node.operands.first()).filter(|_| matches!(node.kind, Kind::Resize(_)))
 }
 
 /// Whether the expression reads a field of a ROW column, which copies nothing.

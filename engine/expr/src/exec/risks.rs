@@ -4,7 +4,7 @@ use datafusion_common::ScalarValue;
 use datafusion_physical_expr::expressions::{BinaryExpr, CastExpr, Column};
 
 use super::build::{literal, literal_text};
-use super::{Expr, Kind, Node, can_fail, case, fallible, function_name};
+use super::{Expr, Kind, Node, can_fail, case, fallible, function_name, resized_operand};
 use crate::cast::is_cast;
 use crate::coerce::is_annotation;
 
@@ -108,6 +108,7 @@ fn strings(sql_type: &str) -> usize {
 /// Without the conversions around it.
 fn plain(mut expr: &Expr) -> &Expr {
     while (expr.downcast_ref::<CastExpr>().is_some()
+        || resized_operand(expr).is_some()
         || function_name(expr)
             .is_some_and(|name| is_cast(name) || is_annotation(name) || name == crate::cast::SIZED))
         && let Some(inner) = expr.children().first()

@@ -7,7 +7,7 @@ use datafusion_physical_expr::expressions::{
 };
 
 use super::build::{literal, literal_text};
-use super::{Expr, Kind, Node};
+use super::{Expr, Kind, Node, resized_operand};
 use crate::cast::{SIZED, is_cast};
 use crate::error::{SHOWN_CHARS, shortened};
 use crate::functions::{NEGATE, without_wrapping};
@@ -24,7 +24,7 @@ pub(super) fn of_node(kind: Kind, operands: &[Expr]) -> String {
         (Kind::Coalesce, _) => call("COALESCE", operands),
         (Kind::In, [value, items @ ..]) => format!("{} IN ({})", operand(value), list(items)),
         (Kind::Postponed, [value, _]) => text(value),
-        (Kind::In | Kind::Branch | Kind::Postponed, _) => list(operands),
+        (Kind::In | Kind::Branch | Kind::Postponed | Kind::Resize(_), _) => list(operands),
     };
     shortened(&text).into_owned()
 }
@@ -131,6 +131,7 @@ fn text(expr: &Expr) -> String {
 
 /// In parentheses if it has an operator.
 fn operand(expr: &Expr) -> String {
+    let expr = resized_operand(expr).unwrap_or(expr);
     let has_operator = match expr.downcast_ref::<Node>().map(|node| node.kind) {
         Some(Kind::Call(function)) => operator_of(function.sql_name()).is_some(),
         Some(kind) => kind != Kind::Coalesce,

@@ -85,7 +85,7 @@ fn compute(op: Arithmetic, call: &Call) -> Result<ArrayRef> {
         DataType::Float32 | DataType::Float64 => Ok(cast(&floats(op, call)?, &call.returns)?),
         integer if integer.is_integer() => match op {
             Arithmetic::Plus | Arithmetic::Minus | Arithmetic::Times => {
-                integers::compute(op, call, Overflow::OfferWrap)
+                integers::compute(op, call, Overflow::Fail)
             }
             _ if left.is_integer() && right.is_integer() => whole_numbers(op, call),
             _ => Ok(cast(&decimals(op, call, 38, 0)?, integer)?),

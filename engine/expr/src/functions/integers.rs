@@ -5,6 +5,7 @@ use std::sync::Arc;
 use arrow::array::{Array, ArrayRef, AsArray, PrimitiveArray, new_null_array};
 use arrow::buffer::NullBuffer;
 use arrow::compute::cast;
+use arrow::compute::kernels::numeric::neg_wrapping;
 use arrow::datatypes::{ArrowPrimitiveType, DataType, Int8Type, Int16Type, Int32Type, Int64Type};
 use datafusion_common::{DataFusionError, Result, exec_datafusion_err, internal_err};
 use weir_common::settings::INTEGER_OVERFLOW;
@@ -14,7 +15,7 @@ use super::function::{Function, Kernel};
 use super::params::{Param, Returns};
 use crate::coerce::types::Arithmetic;
 
-/// Unary minus of an integer or a year-month interval.
+/// Unary minus of an exact number or a year-month interval.
 pub const NEGATE: &str = "__negate";
 
 /// Precedes the name of a function in that of its variant that wraps around.
@@ -27,7 +28,7 @@ pub fn without_wrapping(function: &str) -> &str {
 
 /// What becomes of a result that does not fit.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Overflow {
+pub(crate) enum Overflow {
     Fail,
     /// Fails, and names the setting that would make it wrap.
     OfferWrap,
@@ -35,14 +36,14 @@ pub(super) enum Overflow {
 }
 
 pub(super) fn functions() -> Vec<Function> {
-    use Overflow::{OfferWrap, Wrap};
+    use Overflow::{Fail, Wrap};
     let one =
         |name, kernel: Kernel| Function::new(name, &[Param::Any], Returns::Argument(0), kernel);
     let two = |name, kernel: Kernel| {
         Function::new(name, &[Param::Common; 2], Returns::Common, kernel).strict()
     };
     vec![
-        one(NEGATE, |call| negate(call, OfferWrap)).strict(),
+        one(NEGATE, |call| negate(call, Fail)).strict(),
         one("__wrapping:__negate", |call| negate(call, Wrap)).strict(),
         one("__wrapping:ABS", |call| abs(call, Wrap)),
         two("__wrapping:__plus", |call| {
@@ -95,6 +96,9 @@ pub(super) fn compute(op: Arithmetic, call: &Call, overflow: Overflow) -> Result
 }
 
 fn negate(call: &Call, overflow: Overflow) -> Result<ArrayRef> {
+    if matches!(call.returns, DataType::Decimal128(..)) {
+        return Ok(neg_wrapping(&call.array(0)?)?);
+    }
     let values = as_integers(&call.array(0)?)?;
     let negated = with_integer!(values.data_type(), |T, N| {
         each::<T, T>(&values, &call.returns, overflow, N::overflowing_neg)
@@ -212,7 +216,7 @@ pub(super) fn does_not_fit(data_type: &DataType) -> DataFusionError {
     overflows(data_type, Overflow::Fail)
 }
 
-fn overflows(data_type: &DataType, overflow: Overflow) -> DataFusionError {
+pub(crate) fn overflows(data_type: &DataType, overflow: Overflow) -> DataFusionError {
     let (name, wider) = match data_type {
         DataType::Int8 => ("TINYINT", "INT"),
         DataType::Int16 => ("SMALLINT", "INT"),
@@ -230,7 +234,7 @@ fn overflows(data_type: &DataType, overflow: Overflow) -> DataFusionError {
             return exec_datafusion_err!("the result overflows the range of its date or time type");
         }
     };
-    let failure = format!("the result overflows {name}; CAST an operand to {wider}");
+    let failure = format!("the result overflows {name}; CAST it to {wider}");
     if overflow == Overflow::OfferWrap {
         return exec_datafusion_err!(
             "{failure}, or, to compute a hash, set '{}' to 'WRAP'",
@@ -295,6 +299,6 @@ mod tests {
         };
         assert_eq!(doubled(vec![true, false]).unwrap().null_count(), 1);
         let error = doubled(vec![false, true]).unwrap_err().to_string();
-        assert!(error.contains("overflows INT; CAST an operand to BIGINT"));
+        assert!(error.contains("overflows INT; CAST it to BIGINT"));
     }
 }

@@ -160,7 +160,7 @@ fn abs(call: &Call) -> Result<ArrayRef> {
                 .unary::<_, Decimal128Type>(i128::wrapping_abs);
             Arc::new(abs.with_data_type(array.data_type().clone()))
         }
-        _ => integers::abs(call, Overflow::OfferWrap)?,
+        _ => integers::abs(call, Overflow::Fail)?,
     })
 }
 

@@ -51,6 +51,7 @@ pub(crate) use arithmetic::is_native;
 pub use clock::{set_processing_time, set_query_time, set_watermark};
 pub use function::Function;
 pub use integers::{NEGATE, WRAPPING, without_wrapping};
+pub(crate) use integers::{Overflow, overflows};
 pub(crate) use params::Argument;
 pub use parsed::{check_constants, rejects_rows};
 pub(crate) use random::Sequence;

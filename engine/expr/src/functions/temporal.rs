@@ -5,19 +5,21 @@ use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::datatypes::{
-    DataType, DurationMillisecondType, Int32Type, Int64Type, IntervalYearMonthType,
+    DataType, Decimal128Type, DurationMillisecondType, Int64Type, IntervalYearMonthType,
 };
 use datafusion_common::{DataFusionError, Result, exec_datafusion_err, exec_err, plan_err};
 use weir_dataflow::types::LogicalType;
 
 use super::call::{Call, numbers, try_numbers};
 use super::function::{Function, Kernel};
+use super::integers::does_not_fit;
 use super::params::{Argument, Param, Returns};
 use super::unit::Unit;
 use crate::cast::temporal::{PointReader, from_points, points};
 use crate::coerce::types::{is_interval, is_temporal};
-use crate::column::sql_type;
+use crate::column::{primitives, sql_type};
 use crate::value::calendar::{self, MILLIS_PER_DAY, NANOS_PER_DAY, Point};
+use crate::width::{Width, resized};
 
 use LogicalType as T;
 
@@ -287,22 +289,20 @@ fn diff(call: &Call) -> Result<ArrayRef> {
     let unit = unit_of_length(call, 0)?;
     let (from, to) = (call.array(1)?, call.array(2)?);
     let (from, to): (PointReader, PointReader) = (points(from.as_ref())?, points(to.as_ref())?);
-    try_numbers::<Int32Type>(call.rows, |row| {
+    let counts = primitives::<Decimal128Type>(call.rows, |row| {
         let (from, to) = (from(row)?, to(row)?);
-        let count = match unit.months() {
+        Some(match unit.months() {
             Some(months) => i128::from(months_between(from, to) / months),
             None => {
                 let days = i128::from(to.day - from.day);
                 let nanos = days * i128::from(NANOS_PER_DAY) + i128::from(to.nanos - from.nanos);
                 nanos / i128::from(unit.nanos()?)
             }
-        };
-        Some(i32::try_from(count).map_err(|_| {
-            exec_datafusion_err!(
-                "the difference {count} is out of the range of INT; use a larger unit"
-            )
-        }))
-    })
+        })
+    });
+    let wide = Width::Full.data_type(&DataType::Int32);
+    let counts: ArrayRef = Arc::new(counts.with_data_type(wide));
+    resized(&counts, &call.returns).ok_or_else(|| does_not_fit(&call.returns))
 }
 
 fn difference_result(arguments: &[Argument]) -> Result<LogicalType> {

@@ -8,7 +8,7 @@ use std::collections::{BTreeSet, HashSet};
 use weir_proto::v1::operator::Kind;
 use xxhash_rust::xxh3::xxh3_128;
 
-use crate::rel::operator::{Node, consumers};
+use crate::rel::operator::{Node, NodeId, consumers};
 
 /// Identities that say what a node means and what it is fed with, not where it stands, so that state is found again after an edit elsewhere
 /// in the job. Whether a condition is checked by the source or behind it makes no difference: that depends on who else reads the table.
@@ -23,10 +23,11 @@ pub(super) fn uids(nodes: &[Node]) -> Vec<String> {
         };
         let mut identity = format!("{}\n{}", node.name, node.meaning);
         for input in &node.inputs {
-            let at = match nodes[input.from].inputs.as_slice() {
-                [only] if nodes[input.from].meaning == meaning::SIZING => only.from,
-                _ => input.from,
+            let behind = |at: NodeId, skipped: &str| match nodes[at].inputs.as_slice() {
+                [only] if nodes[at].meaning == skipped => only.from,
+                _ => at,
             };
+            let at = behind(behind(input.from, meaning::WIDTH), meaning::SIZING);
             identity.push_str(&format!("\n{} {}", input.target, uids[at]));
             let from = &nodes[at];
             if matches!(from.kind, Kind::Source(_)) && consumers[at] == 1 {

@@ -6,6 +6,7 @@ use datafusion_expr::physical_planning_context::PhysicalPlanningContext;
 use datafusion_expr::{Expr, Volatility};
 use datafusion_physical_expr::create_physical_expr;
 use weir_expr::ExprError;
+use weir_expr::cast::is_cast;
 use weir_expr::coerce::{KNOWN_AS, is_annotation};
 use weir_expr::tree::{map_operands, nodes_within, operands};
 
@@ -87,7 +88,8 @@ fn must_stay_a_call(node: &Expr) -> bool {
         if is_annotation(call.name()) || matches!(call.name(), "JSON_OBJECT" | "JSON_ARRAY"))
 }
 
-/// The error of constant arithmetic that overflows in a folded expression, unless a CASE or a constant condition can skip it.
+/// The error of constant arithmetic that overflows in a folded expression, unless a CASE or a constant condition can skip it, or
+/// a comparison or a cast takes its wide result.
 pub(crate) fn constant_overflow(expr: &Expr) -> Option<ExprError> {
     let is_constant = |operand: &Expr| match operand {
         Expr::Cast(cast) => matches!(*cast.expr, Expr::Literal(..)),
@@ -100,7 +102,15 @@ pub(crate) fn constant_overflow(expr: &Expr) -> Option<ExprError> {
         Expr::ScalarFunction(call) => call.name() == KNOWN_AS,
         other => matches!(other, Expr::Case(_)),
     };
-    nodes_within(expr, |node| !can_skip(node))
+    let is_cast_call =
+        |node: &Expr| matches!(node, Expr::ScalarFunction(call) if is_cast(call.name()));
+    let takes_wide_numbers = |node: &Expr| match node {
+        Expr::BinaryExpr(binary) => binary.op.negate().is_some(),
+        other => matches!(other, Expr::Cast(_) | Expr::InList(_)) || is_cast_call(other),
+    };
+    let casts = nodes_within(expr, |node| !can_skip(node)).filter(|node| is_cast_call(node));
+    nodes_within(expr, |node| !can_skip(node) && !takes_wide_numbers(node))
+        .chain(casts)
         .filter(|node| is_arithmetic(node) && operands(node).into_iter().all(is_constant))
         .find_map(|node| evaluate(node).err())
 }

@@ -291,6 +291,12 @@ fn savepoints_of_sums_and_changes() {
     store_savepoints(cases(&[], "changes"));
 }
 
+#[test]
+#[ignore = "writes fixtures"]
+fn savepoints_of_narrow_numbers() {
+    store_savepoints(cases(&[], "wide_numbers"));
+}
+
 fn store_savepoints(cases: Vec<(String, String)>) {
     let site = LazyCell::new(Site::with_cluster);
     let record = |directory: &Path, text: &str| {

@@ -22,6 +22,9 @@ pub(in crate::lower) const IN_JAR: &str = " jar";
 /// A Calc that is no part of the UIDs behind it.
 pub(in crate::lower) const SIZING: &str = "sizing";
 
+/// A Calc that only changes the width of numbers. It is no part of the UIDs behind it either.
+pub(in crate::lower) const WIDTH: &str = "width";
+
 /// The projection of a Calc.
 pub(in crate::lower) fn calc(calc: &v1::Calc) -> String {
     let text = |named: &v1::NamedExpr| {
