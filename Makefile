@@ -67,7 +67,7 @@ test-differential: QUERIES ?= 200
 test-differential: debug
 	tools/setup.sh bench
 	$$(tests/bench/duckdb/setup.sh) tests/differential/run.py --weir $(CARGO_TARGET_DIR)/debug/weir --queries $(QUERIES) $(if $(SEED),--seed $(SEED)) \
-		$(call option,oracles,$(ORACLES))
+		$(call option,oracles,$(ORACLES)) $(call option,families,$(FAMILIES))
 
 # Simulates the control plane with RUNS fresh seeds, or prints the log of one SEED.
 .PHONY: simulate

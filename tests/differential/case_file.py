@@ -2,15 +2,16 @@
 
 import os
 import re
+from collections.abc import Iterable
 
 
-def sections(text):
+def sections(text: str) -> list[tuple[str, str]]:
     """(title, body) of each section; the first one has no title."""
     pieces = re.split(r"^== (.*)$", text, flags=re.M)
     return [("", pieces[0])] + [(pieces[i].strip(), pieces[i + 1].lstrip("\n")) for i in range(1, len(pieces), 2)]
 
 
-def statements(text):
+def statements(text: str) -> list[str]:
     """The statements of a text, split at semicolons that are not inside of quotes or comments."""
     pattern = r"'(?:[^']|'')*'|`(?:[^`]|``)*`|--[^\n]*|/\*.*?\*/|;|[^'`;/-]+|."
     found, current = [], ""
@@ -23,24 +24,30 @@ def statements(text):
     return [s.strip() for s in found + [current] if s.strip()]
 
 
-def lines(body):
+def lines(body: str) -> list[str]:
     return [line.strip() for line in body.splitlines() if line.strip()]
 
 
-def without_blanks(row):
+def without_blanks(row: str) -> str:
     return re.sub(r'("(?:[^"\\]|\\.)*")|\s+', lambda m: m.group(1) or "", row)
 
 
-def with_blanks(row):
+def with_blanks(row: str) -> str:
     """Formats a row as case files do, with a space after each comma and colon."""
     return re.sub(r'("(?:[^"\\]|\\.)*")|([,:])', lambda m: m.group(1) or m.group(2) + " ", row)
 
 
 class Case:
-    def __init__(self, text):
+    def __init__(self, text: str) -> None:
         self.text = text
-        self.settings, self.tables, self.rows = {}, [], {}
-        self.statements, self.sql, self.expected, self.error = "", "", None, None
+        self.settings: dict[str, str] = {}
+        self.tables: list[tuple[str, str]] = []
+        # The files of each table, in which each line has a kind and a row.
+        self.rows: dict[str, list[list[list[str]]]] = {}
+        self.statements = ""
+        self.sql = ""
+        self.expected: list[str] | None = None
+        self.error: list[str] | None = None
         has_side = False
         for title, body in sections(self.text):
             words = title.split()
@@ -69,7 +76,7 @@ class Case:
         if has_side and self.error is None:
             self.statements, self.sql = (re.sub(r" FOR SYSTEM_TIME AS OF [\w.]+", "", text) for text in (self.statements, self.sql))
 
-    def lay_out(self, folder, changelog_options=""):
+    def lay_out(self, folder: str, changelog_options: str = "") -> list[str]:
         """Writes the table files and returns the statements that precede the query."""
         made = [f"SET '{key}' = '{value}'" for key, value in self.settings.items()]
         for name, columns in self.tables:
@@ -84,7 +91,7 @@ class Case:
             made.append("CREATE TABLE %s (%s) WITH ('connector' = 'filesystem', 'path' = '%s', 'format' = %s)" % (name, columns, path, kind))
         return made + statements(self.statements)
 
-    def with_rows(self, rows):
+    def with_rows(self, rows: Iterable[str]) -> str:
         """The text of the case with other expected rows."""
         body = "".join(with_blanks(row) + "\n" for row in sorted(rows))
         # Not a pattern of re.sub: rows may hold backslashes.
@@ -93,7 +100,7 @@ class Case:
         return head + "== expect\n" + body + (rest[tail.start() :] if tail else "")
 
 
-def debezium(rows):
+def debezium(rows: list[list[str]]) -> list[str]:
     records, before = [], None
     for kind, row in rows:
         if kind == "-U":

@@ -2,7 +2,8 @@
 
 import random
 
-from tables import Table
+from draws import Draws
+from tables import Row, Table
 from tree import Node, dialects, optional, sql
 
 INTEGERS = {"TINYINT": 8, "SMALLINT": 16, "INT": 32, "BIGINT": 64}
@@ -25,8 +26,10 @@ COLUMNS: dict[str, tuple[str, list[object]]] = {
     "c": ("STRING", ["2024-02-29", "2026-02-29", "2026-04-31", "2026-13-01", "1969-12-31", "0002-01-01", "9999-12-31", "1900-02-29", "x"]),
     "t": (
         TIMESTAMP,
-        ["0002-01-01 00:00:00", "1582-10-10 12:00:00", "1900-03-01 06:00:00", "1965-05-10 14:30:00", "1969-12-31 23:59:59.999", "1970-01-01 00:00:00"]
-        + ["2024-01-15 12:00:00", "2024-02-15 11:00:00", "2024-02-15 12:00:00", "2038-01-19 03:14:08", "9998-12-27 23:59:59.999"],
+        [
+            *("0002-01-01 00:00:00", "1582-10-10 12:00:00", "1900-03-01 06:00:00", "1965-05-10 14:30:00", "1969-12-31 23:59:59.999", "1970-01-01 00:00:00"),
+            *("2024-01-15 12:00:00", "2024-02-15 11:00:00", "2024-02-15 12:00:00", "2038-01-19 03:14:08", "9998-12-27 23:59:59.999"),
+        ],
     ),
 }
 COLUMNS |= {f"other_{name}": column for name, column in COLUMNS.items() if name not in ("s", "c")}
@@ -42,7 +45,7 @@ def same(template: str, *operands: str) -> Form:
 
 def casts(kind: str) -> list[Form]:
     """DuckDB rounds to an integer where Flink SQL drops the fraction, and reads a DOUBLE by its binary value instead of its digits."""
-    forms = []
+    forms: list[Form] = []
     for function in ("CAST", "TRY_CAST"):
         for source in (*EXACT, "DOUBLE", "STRING"):
             value = "{0}"
@@ -93,7 +96,7 @@ FORMS = forms()
 def generate(generator: random.Random) -> tuple[Table, Table]:
     """`edge` is append-only. `history` is a changelog in which every extreme DOUBLE is replaced or deleted."""
 
-    def row(number: int) -> dict[str, object]:
+    def row(number: int) -> Row:
         values = {name: None if generator.random() < 0.1 else generator.choice(choices) for name, (_, choices) in COLUMNS.items()}
         return {"id": number, "k": generator.randrange(4), **values}
 
@@ -103,14 +106,9 @@ def generate(generator: random.Random) -> tuple[Table, Table]:
     return Table("edge", DEFINITION, tuple((("+I", row(number)),) for number in range(16))), Table("history", DEFINITION, changes)
 
 
-class EdgeQueries:
-    def __init__(self, generator: random.Random) -> None:
-        self.random = generator
-
+class EdgeQueries(Draws):
     def any(self, is_batch: bool) -> tuple[str, Node]:
-        """In streaming mode, a sum can fail before its group is complete."""
-        shape = self.random.choice([self.edge_values, self.edge_groups, self.edge_frames] if is_batch else [self.edge_values] * 3 + [self.edge_history])
-        return shape.__name__, shape()
+        return self.one_of([self.edge_values, self.edge_groups, self.edge_frames] if is_batch else [self.edge_values] * 3 + [self.edge_history])
 
     def expression(self, kind: str, depth: int) -> Node:
         columns = [name for name, (column_type, _) in COLUMNS.items() if column_type == kind]

@@ -1,8 +1,9 @@
 """Random typed scalar expressions."""
 
 import re
+from random import Random
 
-from tree import sql
+from tree import Node, sql
 
 INT, DOUBLE, DECIMAL, STRING, BOOLEAN, TIMESTAMP = "i", "f", "d", "s", "b", "t"
 TYPES = (INT, INT, DOUBLE, DECIMAL, STRING, STRING, BOOLEAN, BOOLEAN, TIMESTAMP)
@@ -70,22 +71,23 @@ class Expressions:
 
     templates = TEMPLATES
 
-    def __init__(self, random, columns):
+    def __init__(self, random: Random, columns: list[tuple[str, str]]) -> None:
         self.random, self.columns = random, columns
 
-    def any(self, depth=2):
+    def any(self, depth: int = 2) -> Node:
         return self.of(self.random.choice(TYPES), depth)
 
-    def condition(self, depth=2):
+    def condition(self, depth: int = 2) -> Node:
         if self.random.random() < 0.06:
             return sql(self.random.choice(["1 = 0", "1 = 1", "CAST(NULL AS BOOLEAN)"]), kind=BOOLEAN)
         return self.of(BOOLEAN, depth)
 
-    def of(self, kind, depth=2):
+    def of(self, kind: str, depth: int = 2) -> Node:
         if depth == 0:
             return self.leaf(kind)
         template = self.random.choice(GENERIC if self.random.random() < 0.15 else self.templates[kind])
-        named, pieces = {}, []
+        named: dict[str, Node] = {}
+        pieces: list[str | Node] = []
         for piece in PLACEHOLDER.split(template):
             if piece == "@":
                 pieces.append(self.random.choice(COMPARISONS))
@@ -98,17 +100,17 @@ class Expressions:
                 pieces.append(piece)
         return sql(*pieces, kind=kind, simpler=[self.column(kind)])
 
-    def leaf(self, kind):
+    def leaf(self, kind: str) -> Node:
         draw = self.random.random()
         if draw < 0.03:
             return sql(f"CAST(NULL AS {SQL_TYPES[kind]})", kind=kind)
         return self.literal(kind) if draw < 0.2 else self.column(kind)
 
-    def column(self, kind):
+    def column(self, kind: str) -> Node:
         names = [name for name, column_kind in self.columns if column_kind == kind]
         return sql(self.random.choice(names), kind=kind) if names else self.literal(kind)
 
-    def literal(self, kind):
+    def literal(self, kind: str) -> Node:
         text = self.random.choice(LITERALS[kind])
         # A bare literal is a CHAR(n), which Flink pads with spaces in CASE.
         return sql(f"CAST({text} AS STRING)" if kind == STRING else f"({text})" if text[0] == "-" else text, kind=kind)

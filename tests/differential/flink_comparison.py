@@ -4,6 +4,7 @@ import argparse
 import random
 
 import tables
+import weir_runner
 from case_file import Case
 from comparison import QUERIES_PER_SEED, SKIPPED, Comparison, Rows
 from flink_oracle import FlinkError, Oracle
@@ -54,6 +55,14 @@ class FlinkComparison(Comparison):
         fails = isinstance(found, WeirError)
         trial = shrink(trial, lambda smaller: self.differs(smaller, fails), self.arguments.shrink_attempts)
         return self.report(name, trial, self.on_flink(trial.case()), self.on_weir(trial))
+
+    def on_weir(self, trial: Trial, settings: dict[str, str] | None = None) -> Rows | WeirError:
+        case = trial.case()
+        case.settings.update(settings or {})
+        try:
+            return weir_runner.final_rows(self.arguments.weir, case, trial.parallelism)
+        except WeirError as error:
+            return error
 
     def on_flink(self, case):
         try:

@@ -1,7 +1,7 @@
 """Random queries in standard SQL, whose operators read the results of other stateful operators."""
 
 from expressions import BOOLEAN, DECIMAL, DOUBLE, INT, STRING, TEMPLATES, TIMESTAMP, Expressions
-from queries import JOINS, Queries
+from queries import Queries
 from tree import Node, dialects, sql
 
 
@@ -22,11 +22,7 @@ class StandardQueries(Queries):
     expressions = StandardExpressions
 
     def any(self, is_batch: bool = False) -> tuple[str, Node]:
-        shapes = [self.aggregation, self.join, self.subquery, self.set_operation, self.top_n, self.count_in_subquery, self.ranks]
-        # In streaming mode, these can fail on a row that is replaced later.
-        final_rows_only = [self.ratio, self.ratio, self.padded_divisor]
-        shape = self.random.choice(shapes + final_rows_only if is_batch else shapes)
-        return shape.__name__, shape()
+        return self.one_of([self.aggregation, self.join, self.subquery, self.set_operation, self.top_n, self.count_in_subquery, self.ranks])
 
     def aggregate(self, scope: Expressions, filters: bool = True) -> Node:
         if self.random.random() < 0.15:
@@ -52,16 +48,3 @@ class StandardQueries(Queries):
         calls = self.outputs(lambda: self.pick("RANK()", "DENSE_RANK()", "COUNT(x.n)", "SUM(x.n)") + " OVER w", 2)
         window = sql(self.sometimes(0.6, "PARTITION BY x.k "), "ORDER BY ", self.pick("x.n", "x.s", "x.m"))
         return sql("SELECT x.id", calls, " FROM ", self.relation("x"), " WINDOW w AS (", window, ")")
-
-    def ratio(self) -> Node:
-        """Each divisor is 0 after one row of its group, unless it ends there."""
-        divisor = "CASE WHEN COUNT(*) = MAX(s.total) THEN COUNT(*) ELSE 0 END"
-        sizes = "(SELECT k, COUNT(*) AS total FROM a GROUP BY k) AS s"
-        ratios = sql(f"SELECT x.k, SUM(x.n) / {divisor} AS r, CAST(SUM(x.n) AS DOUBLE) / {divisor} AS q FROM a AS x JOIN {sizes} ON x.k = s.k GROUP BY x.k")
-        return self.pick(ratios, sql(f"SELECT {self.pick('SUM', 'AVG', 'MAX', 'VAR_POP')}(q) AS o, MIN(r) AS r FROM (", ratios, ")", simpler=[ratios]))
-
-    def padded_divisor(self) -> Node:
-        """Every row has a partner in the end, but not when it arrives first."""
-        table = self.pick(*"abcd")
-        joined = f"{table} AS x {self.pick(*JOINS)} (SELECT id, COUNT(*) AS n FROM {table} GROUP BY id) AS y ON x.id = y.id"
-        return sql(f"SELECT x.id, x.n / COALESCE(y.n, 0) AS o FROM {joined}", self.where(self.scope("x")))

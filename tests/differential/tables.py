@@ -3,14 +3,21 @@
 import dataclasses
 import datetime
 import json
+from collections.abc import Collection, Iterator
+from random import Random
+from typing import Any
 
 from expressions import BOOLEAN, DECIMAL, DOUBLE, INT, SQL_TYPES, STRING, TIMESTAMP
+
+Row = dict[str, Any]
+# The lines of an input record, each with its row kind: one line, or the two lines of an update.
+Record = tuple[tuple[str, Row], ...]
 
 PLAIN_COLUMNS = {"id": INT, "k": INT, "n": INT, "f": DOUBLE, "m": DECIMAL, "s": STRING, "p": BOOLEAN, "t": TIMESTAMP}
 EVENT_COLUMNS = {"id": INT, "k": INT, "n": INT, "s": STRING}
 WATERMARK_DELAY_S = 3
 
-VALUES = {
+VALUES: dict[str, list[object]] = {
     "k": [0, 1, 2, 3],
     "n": [-7, -1, 0, 0, 1, 2, 3, 10, 250],
     # Sums of these values are exact, so the order of additions does not matter.
@@ -24,38 +31,49 @@ VALUES = {
 
 @dataclasses.dataclass(frozen=True)
 class Table:
-    """`records` holds the lines of each input record: one line, or the two lines of an update."""
-
     name: str
     definition: str
-    records: tuple
+    records: tuple[Record, ...]
     records_per_file: int = 1000
 
-    def text(self):
+    def text(self) -> str:
         texts = ["".join(f"{kind} {json.dumps(row, ensure_ascii=False)}\n" for kind, row in record) for record in self.records]
         lines = "-- file\n".join("".join(texts[start : start + self.records_per_file]) for start in range(0, len(texts), self.records_per_file))
         return f"== table {self.name}\n{self.definition}\n== rows {self.name}\n{lines}"
 
-    def has_event_time(self):
+    def has_event_time(self) -> bool:
         return "WATERMARK" in self.definition
 
-    def materialized(self):
+    def materialized(self) -> "Table":
         """The table with only the rows that remain after all changes."""
         last = {record[-1][1]["id"]: record[-1] for record in self.records}
         return dataclasses.replace(self, records=tuple((("+I", row),) for kind, row in last.values() if kind != "-D"))
 
-    def subsets(self):
-        """Yields smaller tables. All records of a row go together, which keeps a changelog valid."""
-        ids = sorted({record[0][1]["id"] for record in self.records})
+    def ids(self) -> list[object]:
+        return sorted({record[0][1]["id"] for record in self.records})
+
+    def only(self, ids: Collection[object]) -> "Table":
+        """All records of a row go together, which keeps a changelog valid."""
+        return dataclasses.replace(self, records=tuple(record for record in self.records if record[0][1]["id"] in ids))
+
+    def partly_read(self, generator: Random, parallelism: int) -> "Table":
+        """What a source can have emitted at some time. One subtask reads a changelog in order, and several read other files in any order."""
+        files = [self.records[start : start + self.records_per_file] for start in range(0, len(self.records), self.records_per_file)]
+        if parallelism > 1 and all(kind == "+I" for record in self.records for kind, _ in record):
+            generator.shuffle(files)
+        return dataclasses.replace(self, records=sum(files[: generator.randint(0, len(files))], ()))
+
+    def subsets(self) -> Iterator["Table"]:
+        """Yields smaller tables."""
+        ids = self.ids()
         size = len(ids) // 2
         while size > 0:
             for start in range(0, len(ids), size):
-                dropped = ids[start : start + size]
-                yield dataclasses.replace(self, records=tuple(r for r in self.records if r[0][1]["id"] not in dropped))
+                yield self.only({*ids[:start], *ids[start + size :]})
             size //= 2
 
 
-def generate(random):
+def generate(random: Random) -> tuple[Table, ...]:
     """`a` and `b` are append-only, `c` and `d` changelogs, `e` and `g` have event time, and `late` also has late rows.
 
     `versioned` has event time and a primary key.
@@ -72,21 +90,22 @@ def generate(random):
     )
 
 
-def definition(columns):
+def definition(columns: dict[str, str]) -> str:
     return ", ".join(f"{name} {SQL_TYPES[kind]}" for name, kind in columns.items())
 
 
-def row(random, number, columns):
+def row(random: Random, number: int, columns: dict[str, str]) -> Row:
     return {"id": number} | {name: None if random.random() < 0.18 else random.choice(VALUES[name]) for name in columns if name != "id"}
 
 
-def plain(random, name):
+def plain(random: Random, name: str) -> Table:
     count = random.choice([0, 1, 6, 8, 10, 12, 14, 16]) if name == "b" else random.randint(6, 16)
     return Table(name, definition(PLAIN_COLUMNS), tuple((("+I", row(random, number, PLAIN_COLUMNS)),) for number in range(count)))
 
 
-def changelog(random, name, key):
-    live, records = {}, []
+def changelog(random: Random, name: str, key: str) -> Table:
+    live: dict[int, Row] = {}
+    records: list[Record] = []
     for _ in range(random.randint(8, 26)):
         number = random.randrange(10)
         new = row(random, number, PLAIN_COLUMNS)
@@ -101,7 +120,7 @@ def changelog(random, name, key):
     return Table(name, definition(PLAIN_COLUMNS) + key, tuple(records))
 
 
-def events(random, name, late_share, key=""):
+def events(random: Random, name: str, late_share: float, key: str = "") -> Table:
     """Times are unique within a table, because the order of rows with equal times is not defined."""
     start, second, times = datetime.datetime(2024, 3, 1, 10), 0, []
     for _ in range(random.randint(8, 24)):

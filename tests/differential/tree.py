@@ -2,6 +2,7 @@
 
 import dataclasses
 import re
+from collections.abc import Iterable, Iterator
 
 
 @dataclasses.dataclass(frozen=True)
@@ -12,22 +13,23 @@ class Node:
     divisor in `b <> 0 AND a / b > 1` is: `parts` then holds its index in `children` more than once. `duckdb` replaces `parts` where that dialect differs.
     """
 
-    parts: tuple
-    children: tuple = ()
+    parts: tuple[str | int, ...]
+    children: tuple["Node", ...] = ()
     kind: str | None = None
-    simpler: tuple = ()
-    duckdb: tuple = ()
+    simpler: tuple["Node", ...] = ()
+    duckdb: tuple[str | int, ...] = ()
 
-    def __str__(self):
+    def __str__(self) -> str:
         return "".join(part if isinstance(part, str) else str(self.children[part]) for part in self.parts)
 
     def for_duckdb(self) -> str:
         return "".join(part if isinstance(part, str) else self.children[part].for_duckdb() for part in self.duckdb or self.parts)
 
 
-def sql(*pieces, kind=None, simpler=()):
+def sql(*pieces: str | Node, kind: str | None = None, simpler: Iterable[Node] = ()) -> Node:
     """Concatenates strings and nodes."""
-    parts, children = [], {}
+    parts: list[str | int] = []
+    children: dict[int, tuple[int, Node]] = {}
     for piece in pieces:
         parts.append(piece if isinstance(piece, str) else children.setdefault(id(piece), (len(children), piece))[0])
     return Node(tuple(parts), tuple(child for _, child in children.values()), kind, tuple(simpler))
@@ -42,12 +44,12 @@ def dialects(flink: str, duckdb: str, *operands: Node, kind: str | None = None) 
     return Node(parts(flink), operands, kind, duckdb=parts(duckdb))
 
 
-def optional(*pieces):
+def optional(*pieces: str | Node) -> Node:
     """A clause that shrinking may remove."""
     return sql(*pieces, simpler=[sql()])
 
 
-def reductions(node):
+def reductions(node: Node) -> Iterator[Node]:
     """Yields trees with one node simplified, larger steps first."""
     yield from node.simpler
     if node.kind is not None:
@@ -57,7 +59,7 @@ def reductions(node):
             yield dataclasses.replace(node, children=(*node.children[:index], reduced, *node.children[index + 1 :]))
 
 
-def descendants(node):
+def descendants(node: Node) -> Iterator[Node]:
     for child in node.children:
         yield child
         yield from descendants(child)
