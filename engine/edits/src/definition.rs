@@ -20,7 +20,7 @@ use xxhash_rust::xxh3::Xxh3;
 use crate::fingerprint::Fingerprints;
 pub(crate) use difference::{Difference, Retyping, difference, implies};
 pub(crate) use expression::{columns_read, of_expression};
-pub(crate) use rewrites::field;
+pub(crate) use rewrites::{field, settled};
 
 /// Texts are cut, because resolving aliases can double the length at each operator.
 const CHARACTERS_MAX: usize = 200;
@@ -75,6 +75,12 @@ pub(crate) enum Op {
     Annotation(String),
     /// Equals its first operand wherever that does not fail.
     Guard,
+    /// Lets the rows on which its operand fails go on, so that a stage may store them. Elsewhere it equals the operand.
+    Attempt,
+    /// TRUE, or the error of its operand.
+    Check,
+    /// Equals its operand in the rows that pass the FILTER of an aggregate, and nothing reads the others.
+    Filtered,
     /// See [`DEPTH_MAX`].
     Deep,
 }
@@ -82,7 +88,10 @@ pub(crate) enum Op {
 impl Op {
     /// Whether the node has the shape of its first operand.
     fn is_transparent(&self) -> bool {
-        matches!(self, Self::Convert | Self::Annotation(_) | Self::Guard)
+        matches!(
+            self,
+            Self::Convert | Self::Annotation(_) | Self::Guard | Self::Attempt | Self::Filtered
+        )
     }
 
     fn can_fail(&self) -> bool {
@@ -339,6 +348,23 @@ impl Definition {
             }
         }
         found
+    }
+
+    /// The conditions whose errors it raises as a filter, apart from its conjuncts.
+    pub fn checked(&self) -> Vec<Self> {
+        match self.op() {
+            Op::Binary(Binary::And) => self.operands().iter().flat_map(Self::checked).collect(),
+            Op::Check => self.operands().iter().flat_map(Self::conjuncts).collect(),
+            _ => Vec::new(),
+        }
+    }
+
+    /// The operand of an [`Op::Attempt`], or itself.
+    pub fn attempted(&self) -> &Self {
+        match (self.op(), self.operands()) {
+            (Op::Attempt, [inner]) => inner,
+            _ => self,
+        }
     }
 
     pub fn disjuncts(&self) -> &[Self] {

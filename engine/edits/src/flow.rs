@@ -272,6 +272,7 @@ fn passed(index: usize, node: &Node<'_>, mut stream: Stream) -> Result<Stream> {
         {
             let filter = of_expression(Some(filter), &feed.columns);
             feed.filters.extend(filter.conjuncts());
+            feed.checked.extend(filter.checked());
         }
         let (columns, step) =
             meaning::passed(node.kind, &feed.columns, &stream.schema, &feed.steps)?;

@@ -14,7 +14,7 @@ use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
 use weir_proto::v1::window_aggregate::Phase;
 
-use crate::definition::{Definition, Op, Past, field, of_expression};
+use crate::definition::{Definition, Op, Past, field, of_expression, settled};
 use crate::fingerprint::fingerprint;
 
 /// Whether snapshots describe the operator: it is a source or a sink, or has keyed state.
@@ -183,7 +183,8 @@ fn looked_up(input: &[Definition], spec: &v1::LookupJoin) -> Result<(Definition,
     let keys = spec.left_keys.iter().zip(&spec.table_keys).map(equality);
     let filter = of_expression(table.filter.as_ref(), &found);
     let condition = of_expression(spec.condition.as_ref(), &[input, &found].concat());
-    let all = keys.chain(filter.conjuncts()).chain(condition.conjuncts());
+    let tests = [filter.conjuncts(), condition.conjuncts()].concat();
+    let all = keys.chain(settled(&tests, &condition.checked()));
     let name = format!("{} LOOKUP {}", kind_text(spec.kind()), table.table);
     let operands = vec![Definition::set(" AND ", all.collect())];
     Ok((Definition::own(&name, Vec::new(), operands), found))

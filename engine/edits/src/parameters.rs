@@ -144,9 +144,11 @@ fn record_settings(values: &BTreeMap<String, String>, recorded: &mut Parameters)
 /// With a dead-letter table, every column that is decoded or computed decides which rows remain, also one that no result needs.
 fn fallible_input(stage: &Stage<'_>) -> u128 {
     let sources = (stage.inputs.iter()).filter(|_| matches!(stage.kind, Kind::Source(_)));
-    let computed = stage
-        .feeds()
-        .flat_map(|(_, feed)| feed.columns.iter().chain(feed.selectors()));
+    let computed = stage.feeds().flat_map(|(_, feed)| {
+        // A row that fails an attempted condition is set aside by its check instead.
+        let selectors = feed.selectors().map(Definition::attempted);
+        feed.columns.iter().chain(selectors)
+    });
     let schemas = sources.clone().map(|input| &input.schema);
     let required = Vec::from_iter(schemas.map(|schema| decoding::required(schema)));
     let values = sources.flat_map(|input| &input.columns).chain(computed);

@@ -10,7 +10,7 @@ use weir_layout::tables::PACKED_ROW;
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
 
-use crate::definition::{Definition, Digest, Doubt, Op, Past, difference, field};
+use crate::definition::{Definition, Digest, Doubt, Op, Past, difference, field, settled};
 use crate::meaning::{self, decode};
 
 #[derive(Clone)]
@@ -47,6 +47,8 @@ pub(crate) struct Feed {
     pub source_filter: Option<Definition>,
     /// The conjuncts of the filters after `from`.
     pub filters: Vec<Definition>,
+    /// The conditions whose checks are on the path.
+    pub checked: Vec<Definition>,
     /// The shapes of the filters. Set by a [`Stage`].
     pub conditions: BTreeSet<Digest>,
     /// See [`meaning::passed`].
@@ -72,25 +74,29 @@ impl Feed {
         self.steps.iter().map(Definition::shape).eq(shapes)
     }
 
-    /// A shared source passes what any of its consumers wants, which says nothing about one of them.
     fn merge_filters(&mut self) {
+        if let Some(pushed) = self.source_filter.take()
+            && !self.implies(&pushed)
+        {
+            self.filters.extend(pushed.conjuncts());
+        }
+        self.filters = settled(&self.filters, &self.checked);
         self.conditions = self.filters.iter().map(Definition::shape).collect();
-        let Some(pushed) = self.source_filter.take() else {
-            return;
-        };
+    }
+
+    /// A shared source passes what any of its consumers wants, which says nothing about one of them.
+    fn implies(&self, pushed: &Definition) -> bool {
+        let conditions = BTreeSet::from_iter(self.filters.iter().map(Definition::shape));
         let choices = BTreeSet::from_iter(pushed.disjuncts().iter().map(Definition::shape));
         let holds = |choice: &Definition| {
             let parts = choice.conjuncts();
-            (parts.iter()).all(|part| self.conditions.contains(&part.shape()))
+            (parts.iter()).all(|part| conditions.contains(&part.shape()))
         };
         let narrows = |own: &Definition| {
             let mut parts = own.disjuncts().iter();
             parts.all(|part| choices.contains(&part.shape()))
         };
-        if !pushed.disjuncts().iter().any(holds) && !self.filters.iter().any(narrows) {
-            self.filters.extend(pushed.conjuncts());
-            self.conditions = self.filters.iter().map(Definition::shape).collect();
-        }
+        pushed.disjuncts().iter().any(holds) || self.filters.iter().any(narrows)
     }
 }
 

@@ -78,6 +78,12 @@ pub(crate) fn extract(exprs: Vec<Expr>) -> Result<(Vec<Expr>, CommonParts)> {
 pub(crate) fn extract_shared(filter: Expr, exprs: Vec<Expr>) -> Result<(Vec<Expr>, CommonParts)> {
     let mut seen: HashMap<Expr, Seen> = HashMap::new();
     count(&filter, true, &mut seen);
+    // A later conjunct may exclude the rows on which the first one fails.
+    if exec::is_conjunction(&filter) {
+        for (part, seen) in &mut seen {
+            seen.always &= !exec::can_fail(part);
+        }
+    }
     let mut width = columns_read(&filter);
     for expr in &exprs {
         find_again(expr, &mut seen);

@@ -48,7 +48,7 @@ use crate::rel::operator::{Input, Node, NodeId, PhysicalPlan};
 use crate::rel::sink::SinkPlan;
 use crate::rel::walk::ByAddress;
 use crate::rel::window_firing::Firing;
-use crate::rel::{Rel, RelOp, RelRef, Window, final_rows, is_updating};
+use crate::rel::{Rel, RelOp, RelRef, Window, final_rows, guard, is_updating, sizing};
 
 /// The operators of a job.
 pub(crate) fn lower(
@@ -231,7 +231,7 @@ impl<'a> Lowering<'a> {
             postponed: BTreeMap::new(),
             provisional: provisional.as_ref().map(encoded).transpose()?,
         };
-        let meaning = if crate::rel::sizing::is_marked(projection) {
+        let meaning = if sizing::is_marked(projection) || guard::only_checks(rel) {
             meaning::SIZING.to_owned()
         } else {
             meaning::calc(&calc)

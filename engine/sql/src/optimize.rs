@@ -124,7 +124,12 @@ fn share_searches(rel: RelRef) -> RelRef {
     let above: HashSet<&Expr> = projection.iter().flat_map(searches).collect();
     let conditions = scan.filter.iter().flat_map(conjuncts).collect();
     let is_own = |condition: &Expr| !searches(condition).any(|search| above.contains(search));
-    let (own, shared) = rel::guard::split(conditions, is_own, |condition| Some(condition.clone()));
+    let (own, shared) = rel::guard::split(
+        conditions,
+        (&input.columns, rel::guard::Rows::AllPass),
+        is_own,
+        |condition| Some(condition.clone()),
+    );
     if shared.is_empty() {
         return rel;
     }

@@ -11,6 +11,7 @@ pub(crate) mod constant;
 pub(crate) mod determinism;
 pub(crate) mod error;
 pub(crate) mod expr;
+pub(crate) mod failure;
 pub(crate) mod final_rows;
 pub(crate) mod fold;
 pub(crate) mod guard;

@@ -23,6 +23,8 @@ const ARITHMETIC: &[&str] = &["__plus", "__minus", "__times", NEGATE, "ABS"];
 pub(crate) enum Difference {
     /// The values are the same, unless an integer has overflowed.
     Overflow,
+    /// It gives a value for rows on which it failed without an error.
+    Failures,
     /// A value is cut, rounded or compared in another way.
     Conversion,
     Values,
@@ -120,29 +122,38 @@ pub(super) fn is_lossless(from: Option<&LogicalType>, to: Option<&LogicalType>) 
 pub(crate) fn difference(old: &Definition, new: &Definition) -> Option<Difference> {
     let is_retyped = Retyping::of(old.data_type(), new.data_type()) == Retyping::Other;
     let mut worst = is_retyped.then_some(Difference::Values);
-    let (mut seen, mut pending) = (BTreeSet::new(), vec![(old, new)]);
-    while let Some((old, new)) = pending.pop() {
-        if old.exact() == new.exact() || !seen.insert((old.exact(), new.exact())) {
+    // The flag is set within an attempt, where the old job has survived its failures.
+    let (mut seen, mut pending) = (BTreeSet::new(), vec![(old, new, false)]);
+    while let Some((old, new, is_attempted)) = pending.pop() {
+        if old.exact() == new.exact() || !seen.insert((old.exact(), new.exact(), is_attempted)) {
             continue;
         }
         let found = match (old.op(), new.op()) {
             // Only the further operands of annotations and guards can have other shapes.
             _ if old.shape() != new.shape() => Some(Difference::Conversion),
             (was, is) if was == is && old.operands().len() == new.operands().len() => {
-                pending.extend(old.operands().iter().zip(new.operands()));
+                let is_attempted = is_attempted || *was == Op::Attempt;
+                let pairs = old.operands().iter().zip(new.operands());
+                pending.extend(pairs.map(|(old, new)| (old, new, is_attempted)));
                 of_types(old, new)
             }
             _ if keeps_value(old) => {
-                pending.extend(old.operands().first().map(|inner| (inner, new)));
+                let inner = old.operands().first();
+                pending.extend(inner.map(|inner| (inner, new, is_attempted)));
                 None
             }
-            (_, is) if *is == Op::Guard || keeps_value(new) => {
-                pending.extend(new.operands().first().map(|inner| (old, inner)));
-                None
+            (_, is) if matches!(is, Op::Guard | Op::Attempt) || keeps_value(new) => {
+                let inner = new.operands().first();
+                pending.extend(inner.map(|inner| (old, inner, is_attempted)));
+                (is_attempted && !keeps_value(new)).then_some(Difference::Failures)
+            }
+            (Op::Attempt, _) => {
+                pending.push((old.attempted(), new, true));
+                Some(Difference::Failures)
             }
             (Op::Annotation(_), _) | (_, Op::Annotation(_)) => {
                 let [old, new] = [old, new].map(without_annotation);
-                pending.push((old, new));
+                pending.push((old, new, is_attempted));
                 Some(Difference::Conversion)
             }
             _ => Some(Difference::Values),
@@ -160,10 +171,10 @@ fn without_annotation(value: &Definition) -> &Definition {
 }
 
 fn keeps_value(value: &Definition) -> bool {
-    matches!(
-        (value.op(), value.operands()),
-        (Op::Convert, [inner]) if is_lossless(inner.data_type(), value.data_type())
-    )
+    match (value.op(), value.operands()) {
+        (Op::Convert, [inner]) => is_lossless(inner.data_type(), value.data_type()),
+        (op, _) => *op == Op::Filtered,
+    }
 }
 
 /// What other types mean for one operation, if its operands have the same values.
@@ -186,6 +197,7 @@ fn of_types(old: &Definition, new: &Definition) -> Option<Difference> {
         Op::Call(name) if INDIFFERENT.contains(&name.as_str()) => None,
         Op::Number(_) | Op::Unary(_) | Op::Binary(_) | Op::Case(_) | Op::Own { .. } => None,
         Op::Convert | Op::Annotation(_) | Op::Guard => None,
+        Op::Attempt | Op::Check | Op::Filtered => None,
         Op::Absent | Op::NewInput { .. } | Op::Literal(_) | Op::Call(_) | Op::UserCall(_) => {
             Some(Difference::Values)
         }

@@ -1,9 +1,12 @@
 //! Builds the nodes of expressions in their normal form. The README lists these rewrites, and why each one holds.
 
+use std::collections::BTreeSet;
+
 use weir_dataflow::types::LogicalType;
 use weir_expr::cast::{SIZED, is_cast};
-use weir_expr::coerce::is_annotation;
 use weir_expr::coerce::types::{is_exact, is_integer, is_numeric};
+use weir_expr::coerce::{KNOWN_AS, is_annotation};
+use weir_expr::functions::attempt::{CHECK, EARLY, OR_NULL};
 use weir_expr::functions::{NEGATE, without_wrapping};
 use weir_proto::v1::expression_node::literal::Value;
 use weir_proto::v1::expression_node::{Binary, Case, Unary};
@@ -141,13 +144,49 @@ pub(super) fn case(case: Case, operands: Vec<Definition>) -> Definition {
 pub(super) fn as_conjunction(filter: &Definition) -> Option<&[Definition]> {
     match (filter.op(), filter.operands()) {
         (Op::Binary(Binary::And), parts) => Some(parts),
-        (Op::Literal(Value::Boolean(true)), _) => Some(&[]),
+        (Op::Literal(Value::Boolean(true)) | Op::Check, _) => Some(&[]),
         (Op::Case(case), parts @ [_, _, otherwise])
             if !case.has_value && *otherwise.op() == Op::Literal(Value::Boolean(false)) =>
         {
             Some(&parts[..2])
         }
         _ => None,
+    }
+}
+
+/// The conjuncts of filters that follow each other without a state between them. `checked` has the conditions of their checks.
+///
+/// An attempt is its condition if a later filter raises the error. Release 0.4.0 let a condition that had passed its guard `g` be
+/// `CASE WHEN g THEN condition ELSE TRUE END`, which is the condition as well if `g` is among them.
+pub(crate) fn settled(filters: &[Definition], checked: &[Definition]) -> Vec<Definition> {
+    let raised = BTreeSet::from_iter(filters.iter().chain(checked).map(Definition::exact));
+    let is_raised = |condition: &Definition| raised.contains(&condition.exact());
+    let parts = |filter: &Definition| match (filter.op(), filter.operands()) {
+        (Op::Attempt, [condition]) if is_raised(condition) => vec![condition.clone()],
+        (Op::Case(case), [guard, condition, otherwise])
+            if !case.has_value
+                && *otherwise.op() == Op::Literal(Value::Boolean(true))
+                && guard.conjuncts().iter().all(is_raised) =>
+        {
+            condition.conjuncts()
+        }
+        _ => vec![filter.clone()],
+    };
+    filters.iter().flat_map(parts).collect()
+}
+
+/// As a filter, it has the conjuncts of its condition.
+fn early(condition: &Definition) -> Definition {
+    let attempt = |part| wrapped(Op::Attempt, vec![part], Some(LogicalType::Boolean));
+    let parts = condition.conjuncts().into_iter().map(attempt);
+    connective(Binary::And, parts.collect()).shown_as(condition.text())
+}
+
+/// Whether `value` is `CASE WHEN filter THEN argument END`, as the planner writes it for an aggregate with FILTER.
+fn is_filtered(argument: &Definition, value: &Definition) -> bool {
+    match (value.op(), value.operands()) {
+        (Op::Case(_), [_, result]) | (Op::Guard, [result]) => result.exact() == argument.exact(),
+        _ => false,
     }
 }
 
@@ -201,6 +240,12 @@ pub(super) fn function(
         },
         (_, [_, _, _, ..]) if is_cast(name) || ["__try_cast", "__legacy_cast"].contains(&name) => {
             return cast(name, is_wrapping, operands, data_type);
+        }
+        (EARLY, [condition]) => return early(condition),
+        (CHECK, _) => return Definition::new(Op::Check, operands, data_type, &text),
+        (OR_NULL, [value, ..]) => return wrapped(Op::Attempt, vec![value.clone()], data_type),
+        (KNOWN_AS, [argument, value]) if is_filtered(argument, value) => {
+            return wrapped(Op::Filtered, vec![argument.clone()], data_type);
         }
         (_, [_, ..]) if is_annotation(name) || name == SIZED => {
             return wrapped(Op::Annotation(name.to_owned()), operands, data_type);

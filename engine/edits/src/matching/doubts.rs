@@ -43,6 +43,10 @@ pub(super) fn mark(
 pub(super) fn between(context: &Context<'_>, old: &Definition, new: &Definition) -> Option<Doubt> {
     let (cause, clause) = match difference(old, new)? {
         Difference::Overflow => (Cause::Overflow, "may have overflowed in its previous type"),
+        Difference::Failures => (
+            Cause::Values,
+            "may have failed on rows that the state has kept, and does not apply to those now",
+        ),
         Difference::Conversion if context.previous.is_before_0_4 => (
             Cause::Coverage,
             "was cut, rounded or compared in another way by the earlier release",

@@ -12,6 +12,7 @@ use weir_proto::v1::expression_node::Kind;
 use super::*;
 use crate::coerce::KNOWN_AS;
 use crate::functions;
+use crate::functions::attempt::{CHECK, EARLY, OR_NULL};
 
 type Expr = Arc<dyn PhysicalExpr>;
 
@@ -52,10 +53,10 @@ fn decode_error(expr: &Expr, damage: impl FnOnce(&mut v1::Expression)) -> String
 
 #[test]
 fn every_function_round_trips() {
-    // That one is replaced by its value.
+    // These become other nodes.
     for function in functions::all()
         .iter()
-        .filter(|function| function.name() != KNOWN_AS)
+        .filter(|function| ![KNOWN_AS, EARLY, CHECK, OR_NULL].contains(&function.name()))
     {
         let stored = encode(&call(function.name(), vec![a()], DataType::Int32), "").unwrap();
         let decoded = decode(&stored, &input()).unwrap();

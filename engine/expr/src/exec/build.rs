@@ -13,6 +13,7 @@ use super::float::{Order, is_float};
 use super::wide::{self, Widening, can_exceed};
 use super::{Expr, Kind, Node, can_fail, function_name, is_volatile};
 use crate::coerce::{AS_FLOAT, KNOWN_AS, OF_DECIMAL, arithmetic};
+use crate::functions::attempt::{CHECK, EARLY, OR_NULL};
 use crate::functions::{self, Function, NEGATE};
 use crate::{size, width};
 
@@ -226,6 +227,9 @@ pub(crate) fn call(
         ("COALESCE" | "IFNULL", [_, others @ ..]) if others.iter().any(can_fail) => {
             return Node::create(Kind::Coalesce, arguments, result);
         }
+        (EARLY, [_]) => return Node::create(Kind::Early, arguments, result),
+        (CHECK, [_]) => return Node::create(Kind::Check, arguments, result),
+        (OR_NULL, [_, ..]) => return Node::create(Kind::OrNull, arguments, result),
         (AS_FLOAT, [value]) => {
             if let Some(ScalarValue::Float64(Some(value))) = literal(value) {
                 return lit(f64::from(*value as f32));

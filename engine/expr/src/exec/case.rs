@@ -20,7 +20,7 @@ use datafusion_physical_expr::expressions::CaseExpr;
 use itertools::chain;
 
 use super::build::literal;
-use super::{Expr, guard};
+use super::{Expr, guard, is_conjunction};
 
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct Case {
@@ -54,8 +54,9 @@ fn supported_type(case: &CaseExpr, input: &Schema) -> Option<DataType> {
         |expr: &Expr, wanted: &DataType| expr.data_type(input).is_ok_and(|it| it == *wanted);
     let branches = case.when_then_expr();
     let results = || chain(branches.iter().map(|(_, then)| then), case.else_expr());
-    // DataFusion has a kernel for the choice between two constants.
-    let is_choice = branches.len() == 1 && results().all(|result| literal(result).is_some());
+    // DataFusion has a kernel for the choice between two constants, but a NULL does not end an AND there.
+    let is_choice = matches!(branches, [(when, _)] if !is_conjunction(when))
+        && results().all(|result| literal(result).is_some());
     let is_supported = case.expr().is_none()
         && !is_choice
         && (data_type.is_primitive() || matches!(data_type, DataType::Utf8 | DataType::Boolean))

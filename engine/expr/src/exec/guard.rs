@@ -14,7 +14,7 @@ use datafusion_physical_expr::expressions::{
 };
 
 use super::build::literal;
-use super::{Expr, Failure, Kind, Node, column, failure, float, is_field};
+use super::{Expr, Failure, Kind, Node, attempt, column, failure, float, is_field};
 use crate::column::batch_of;
 use crate::functions::{NEGATE, without_wrapping};
 
@@ -44,16 +44,53 @@ pub(super) fn connect(
     Ok(result)
 }
 
-/// The rows for which every operand is TRUE. The result has no NULLs.
-pub(super) fn all_true(operands: &[Expr], batch: &RecordBatch) -> Result<BooleanArray> {
+/// The rows that pass all conjuncts of a filter. An error counts only for a row that no other conjunct excludes.
+pub(super) fn all_true(operands: &[Expr], batch: &RecordBatch) -> Result<BooleanBuffer> {
     let mut kept = BooleanBuffer::new_set(batch.num_rows());
+    let mut failed = Vec::new();
     for operand in operands {
-        let Some(values) = evaluate_rows(operand, batch, kept.clone())? else {
-            break;
-        };
-        kept = &kept & &rows_with(booleans(&values)?, true);
+        match passing(operand, batch, kept.clone()) {
+            Ok(rows) => kept = rows,
+            Err(_) => failed.push(operand),
+        }
     }
-    Ok(BooleanArray::new(kept, None))
+    for operand in failed.iter().skip(1) {
+        kept = attempt::early_among(operand, batch, &kept)?;
+    }
+    let narrow = |kept, operand| passing(operand, batch, kept);
+    failed.into_iter().try_fold(kept, narrow)
+}
+
+/// Those of the `candidates` for which an operand is TRUE.
+pub(super) fn any_true(
+    operands: &[Expr],
+    batch: &RecordBatch,
+    candidates: &BooleanBuffer,
+) -> Result<BooleanBuffer> {
+    let mut undecided = candidates.clone();
+    for operand in operands {
+        undecided = &undecided ^ &passing(operand, batch, undecided.clone())?;
+    }
+    Ok(candidates ^ &undecided)
+}
+
+/// Those of the `candidates` for which a condition is TRUE. NULL ends an AND as FALSE does.
+pub(super) fn passing(
+    condition: &Expr,
+    batch: &RecordBatch,
+    candidates: BooleanBuffer,
+) -> Result<BooleanBuffer> {
+    match fallible_connective(condition) {
+        Some((Operator::And, operands)) => {
+            let narrow = |kept, operand| passing(operand, batch, kept);
+            operands.iter().try_fold(candidates, narrow)
+        }
+        Some((_, operands)) => any_true(operands, batch, &candidates),
+        None => {
+            let values = evaluate_rows(condition, batch, candidates.clone())?;
+            among(values, candidates)
+        }
+    }
 }
 
 /// Those of the `candidates` for which a WHEN is TRUE. No function sees the other rows, where it
@@ -63,10 +100,27 @@ pub(super) fn true_rows(
     batch: &RecordBatch,
     candidates: &BooleanBuffer,
 ) -> Result<BooleanBuffer> {
-    let values = evaluate_needed(condition, batch, candidates.clone())?;
+    if fallible_connective(condition).is_none() {
+        let values = evaluate_needed(condition, batch, candidates.clone())?;
+        return among(values, candidates.clone());
+    }
+    passing(condition, batch, candidates.clone())
+}
+
+fn fallible_connective(expr: &Expr) -> Option<(Operator, &[Expr])> {
+    let node = expr.downcast_ref::<Node>()?;
+    match node.kind {
+        Kind::Connective(operator) if node.failure != Failure::Never => {
+            Some((operator, node.operands.as_slice()))
+        }
+        _ => None,
+    }
+}
+
+fn among(values: Option<ArrayRef>, candidates: BooleanBuffer) -> Result<BooleanBuffer> {
     Ok(match values {
-        Some(values) => candidates & &rows_with(booleans(&values)?, true),
-        None => candidates.clone(),
+        Some(values) => &candidates & &rows_with(booleans(&values)?, true),
+        None => candidates,
     })
 }
 

@@ -3,6 +3,7 @@
 //! They are chosen when an expression is decoded ([`build`]) and never stored, so plans of earlier
 //! releases get the same semantics.
 
+mod attempt;
 pub(crate) mod build;
 pub(crate) mod case;
 mod fallible;
@@ -18,6 +19,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, BooleanArray, RecordBatch};
+use arrow::buffer::BooleanBuffer;
 use arrow::datatypes::{DataType, Schema};
 use datafusion_common::cast::as_string_array;
 use datafusion_common::{DataFusionError, Result};
@@ -53,6 +55,12 @@ enum Kind {
     Postponed,
     /// An exact number, whose type has so many digits, in another numeric type.
     Resize(u8),
+    /// See [`crate::functions::attempt::early`].
+    Early,
+    /// See [`crate::functions::attempt::check`].
+    Check,
+    /// See [`crate::functions::attempt::or_null`].
+    OrNull,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -162,6 +170,11 @@ impl PhysicalExpr for Node {
                 }
                 return self.operand(0)?.evaluate(batch);
             }
+            Kind::Early => Arc::new(BooleanArray::from(attempt::early(self.operand(0)?, batch)?)),
+            Kind::Check => Arc::new(attempt::check(self.operand(0)?, batch)?),
+            Kind::OrNull => {
+                attempt::or_null(self.operand(0)?, operands.get(1), &self.data_type, batch)?
+            }
             Kind::Branch => {
                 let value = self.operand(0)?.evaluate(batch)?;
                 size::spend_on_copies(&value, batch.num_rows())
@@ -238,17 +251,32 @@ pub(crate) fn is_field(expr: &Expr) -> bool {
     function_name(expr) == Some("__field") && expr.children().first().is_some_and(is_column)
 }
 
-/// How many leading operands are evaluated for every row, if the node skips rows for the others.
+/// How many leading operands are evaluated for every row, if the node skips rows for the others or handles their errors.
 pub(crate) fn unconditional_operands(expr: &Expr) -> Option<usize> {
     match expr.downcast_ref::<Node>()?.kind {
         Kind::Connective(_) | Kind::Coalesce | Kind::In => Some(1),
+        Kind::Early | Kind::Check | Kind::OrNull => Some(0),
         _ => None,
     }
 }
 
-/// Evaluates an AND that is used as a filter, where NULL drops a row as FALSE does. This is what
+/// Whether the expression is an AND whose operands protect each other if it is a filter.
+pub(crate) fn is_conjunction(expr: &Expr) -> bool {
+    let node = expr.downcast_ref::<Node>();
+    node.is_some_and(|node| node.kind == Kind::Connective(Operator::And))
+}
+
+/// Evaluates an AND or OR that is used as a filter, where NULL drops a row as FALSE does. This is what
 /// lets the filter of a view protect the conditions that were merged into it.
 pub(crate) fn filter(expr: &dyn PhysicalExpr, batch: &RecordBatch) -> Option<Result<BooleanArray>> {
     let node = expr.downcast_ref::<Node>()?;
-    (node.kind == Kind::Connective(Operator::And)).then(|| guard::all_true(&node.operands, batch))
+    let rows = match node.kind {
+        Kind::Connective(Operator::And) => guard::all_true(&node.operands, batch),
+        Kind::Connective(_) => {
+            let all = BooleanBuffer::new_set(batch.num_rows());
+            guard::any_true(&node.operands, batch, &all)
+        }
+        _ => return None,
+    };
+    Some(rows.map(BooleanArray::from))
 }

@@ -34,7 +34,7 @@ pub struct RiskyCall {
 /// The risky calls of a decoded expression, which is evaluated only for rows that pass `filter`.
 pub fn risky_calls(expr: &Expr, filter: Option<&Expr>) -> Vec<RiskyCall> {
     let guards = || parts(expr).chain(filter.into_iter().flat_map(parts));
-    let risky = parts(expr).filter_map(|part| {
+    let risky = parts_within(expr, raises).filter_map(|part| {
         let node = part.downcast_ref::<Node>()?;
         let risk = risk(node)?;
         if risk == Risk::Division && excludes_zero(node.operands.get(1)?, guards()) {
@@ -54,11 +54,28 @@ pub fn risky_calls(expr: &Expr, filter: Option<&Expr>) -> Vec<RiskyCall> {
     }
 }
 
+/// Whether the errors of the operands are those of the node.
+fn raises(expr: &Expr) -> bool {
+    let node = expr.downcast_ref::<Node>();
+    !node.is_some_and(|node| {
+        matches!(
+            (node.kind, node.operands.len()),
+            (Kind::Early | Kind::OrNull, 1)
+        )
+    })
+}
+
 fn parts(expr: &Expr) -> impl Iterator<Item = &Expr> {
+    parts_within(expr, |_| true)
+}
+
+fn parts_within(expr: &Expr, enters: fn(&Expr) -> bool) -> impl Iterator<Item = &Expr> {
     let mut pending = vec![expr];
     std::iter::from_fn(move || {
         let part = pending.pop()?;
-        pending.extend(part.children().into_iter().rev());
+        if enters(part) {
+            pending.extend(part.children().into_iter().rev());
+        }
         Some(part)
     })
 }

@@ -23,8 +23,9 @@ pub(super) fn of_node(kind: Kind, operands: &[Expr]) -> String {
         }
         (Kind::Coalesce, _) => call("COALESCE", operands),
         (Kind::In, [value, items @ ..]) => format!("{} IN ({})", operand(value), list(items)),
-        (Kind::Postponed, [value, _]) => text(value),
+        (Kind::Postponed | Kind::OrNull, [value, ..]) => text(value),
         (Kind::In | Kind::Branch | Kind::Postponed | Kind::Resize(_), _) => list(operands),
+        (Kind::Early | Kind::Check | Kind::OrNull, _) => list(operands),
     };
     shortened(&text).into_owned()
 }

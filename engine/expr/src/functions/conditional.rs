@@ -64,7 +64,7 @@ pub(super) fn functions() -> Vec<Function> {
     ]
 }
 
-fn rewritten(_: &Call) -> Result<ArrayRef> {
+pub(super) fn rewritten(_: &Call) -> Result<ArrayRef> {
     internal_err!("internal error: a function without a kernel was not rewritten")
 }
 

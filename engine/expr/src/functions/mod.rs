@@ -2,6 +2,7 @@
 
 mod arithmetic;
 mod array;
+pub mod attempt;
 mod call;
 mod cast;
 mod charset;
@@ -60,6 +61,7 @@ static ALL: LazyLock<Vec<Arc<ScalarUDF>>> = LazyLock::new(|| {
     let groups = [
         arithmetic::functions(),
         array::functions(),
+        attempt::functions(),
         cast::functions(),
         charset::functions(),
         clock::functions(),

@@ -1,6 +1,7 @@
 //! FROM: tables, views, subqueries and windowing functions.
 
 mod joins;
+mod order;
 mod sample;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -29,7 +30,9 @@ use crate::parse::hints;
 use crate::parse::syntax::column_aliases;
 use crate::rel::expr::column;
 use crate::rel::inputs::{self, all_inputs, input_ref, replace_inputs};
-use crate::rel::{Column, Rel, RelOp, RelRef, TimeAttribute, Window, WindowColumns, filter_by};
+use crate::rel::{
+    Column, Rel, RelOp, RelRef, TimeAttribute, Window, WindowColumns, filter_by, guard,
+};
 use crate::statement::relation_name;
 
 impl Binder<'_> {
@@ -60,10 +63,17 @@ impl Binder<'_> {
         let (mine, mut correlated): (Vec<_>, Vec<_>) = conditions
             .into_iter()
             .partition(|condition| all_inputs(condition, |index| index < width));
+        // The conditions with subqueries come last, wherever they are written.
+        let (mine, checks) = if with_subqueries.is_empty() {
+            (mine, Vec::new())
+        } else {
+            guard::all_in_two(mine, &named.0.columns)
+        };
         named.0 = filter_by(named.0, mine);
         for condition in with_subqueries {
             named = self.filter_with_subqueries(named, condition)?;
         }
+        named.0 = filter_by(named.0, checks);
         let more = named.1.columns.len() - width;
         for condition in &mut correlated {
             *condition = replace_inputs(condition, |index| match index < width {

@@ -12,7 +12,7 @@ use crate::error::{Result, SqlError};
 use crate::rel::expr::{is_true, type_of};
 use crate::rel::inputs::{as_input_ref, input_ref, read_by, replace_inputs};
 use crate::rel::join::{Key, Sides, build};
-use crate::rel::{JoinShape, Rel, RelOp, RelRef, WindowColumns, expr_schema, final_rows};
+use crate::rel::{JoinShape, Rel, RelOp, RelRef, WindowColumns, expr_schema, final_rows, guard};
 
 /// Joins two relations on conditions over left columns ++ right columns: window by window if they set the windows equal.
 /// `state_ttl_ms`: what the hint STATE_TTL says of each.
@@ -29,8 +29,10 @@ pub(super) fn join(
     let options = context.options;
     let stays_regular =
         kind.is_filter() && (options.is_batch() || options.batch_plan.updates_results());
+    let deciding = conditions.iter().filter(|it| !guard::is_check(it));
+    let written = Vec::from_iter(deciding.map(guard::written).cloned());
     let interval = match insert_only && !stays_regular {
-        true => interval::interval(context, &left, &right, &conditions)?,
+        true => interval::interval(context, &left, &right, &written)?,
         false => None,
     };
     let windows = left.window.zip(right.window);
@@ -69,7 +71,9 @@ pub(super) fn join(
                     return Err(SqlError::new(message).hint(hint));
                 }
                 Some((interval, said)) => {
-                    sides.residual.retain(|condition| !said.contains(condition));
+                    sides
+                        .residual
+                        .retain(|condition| !said.contains(guard::written(condition)));
                     JoinShape::Interval(interval)
                 }
                 None => JoinShape::Regular,
@@ -125,9 +129,12 @@ fn window_bound(
 
 /// `left = right` with each side over one relation, and of one type that can be a key.
 pub(super) fn equality(condition: &Expr, ours: &Rel, theirs: &Rel) -> Result<Option<Key>> {
-    let Expr::BinaryExpr(BinaryExpr { left, op, right }) = condition else {
+    let Expr::BinaryExpr(BinaryExpr { left, op, right }) = guard::written(condition) else {
         return Ok(None);
     };
+    if guard::is_check(condition) {
+        return Ok(None);
+    }
     let null_safe = match op {
         Operator::Eq => false,
         Operator::IsNotDistinctFrom => true,
@@ -156,6 +163,8 @@ pub(super) fn equality(condition: &Expr, ours: &Rel, theirs: &Rel) -> Result<Opt
         left: left.as_ref().clone(),
         right,
         null_safe,
+        // The NULL of a failed key would find the partners of NULL.
+        is_early: guard::is_early(condition) && !null_safe,
     }))
 }
 

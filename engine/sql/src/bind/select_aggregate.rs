@@ -3,9 +3,11 @@
 use std::sync::Arc;
 
 use datafusion_expr::Expr;
+use itertools::Itertools;
 use sqlparser::ast;
 use weir_dataflow::types::{LogicalField, LogicalType};
 use weir_expr::coerce::{KNOWN_AS, case};
+use weir_expr::functions::attempt::or_null;
 use weir_expr::tree;
 
 use super::call::gives_proctime;
@@ -19,12 +21,13 @@ use super::select_list::SelectExpr;
 use crate::budget;
 use crate::context::PlanContext;
 use crate::error::{Result, SqlError};
-use crate::rel::expr::{column, literal_expr, scalar, type_of};
+use crate::rel::expr::{column, conjunction, conjuncts, literal_expr, scalar, type_of};
+use crate::rel::failure::can_fail;
 use crate::rel::inputs::{as_input_ref, input_ref};
 use crate::rel::python::aggregates_no_rows;
 use crate::rel::{
     Aggregate, Column, GroupAggregate, Projection, Rel, RelOp, RelRef, TimeAttribute,
-    WindowAggregate, WindowColumns, WindowProperty, WindowSource, expr_schema, guard, text,
+    WindowAggregate, WindowColumns, WindowProperty, WindowSource, expr_schema, text,
 };
 
 /// The SELECT as an aggregate; `None` if it is none.
@@ -320,19 +323,33 @@ fn group(
     })
 }
 
-/// The rows that need an argument which can overflow, if all calls that share it have a FILTER.
-fn overflow_guard(argument: &Expr, calls: &[AggregateCall]) -> Option<Expr> {
-    let is_unread = matches!(argument, Expr::ScalarFunction(call) if call.name() == KNOWN_AS);
-    if is_unread || !guard::can_overflow(argument) {
+/// The rows that need an argument which can fail, if all calls that share it have a FILTER.
+fn needing(argument: &Expr, calls: &[AggregateCall], row: &[Column]) -> Option<Expr> {
+    // The aggregate evaluates the filter again, and must get the same answer.
+    let stable = |filter: &Expr| {
+        let conditions = conjuncts(filter).into_iter();
+        conjunction(conditions.filter(|condition| !condition.is_volatile()))
+    };
+    if !can_fail(argument, row) {
         return None;
     }
+    budget::charge_search(calls.len());
     let readers = calls
         .iter()
         .filter(|call| call.arguments.contains(argument));
-    let filters = readers.map(|call| call.filter.clone().filter(guard::can_copy));
+    let filters = readers.map(|call| stable(call.filter.as_ref()?));
     let filters: Vec<Expr> = filters.collect::<Option<_>>()?;
-    let is_small = filters.len() <= guard::MAX_GUARDS;
-    filters.into_iter().filter(|_| is_small).reduce(Expr::or)
+    filters.into_iter().unique().reduce(Expr::or)
+}
+
+/// A FILTER as a column. As a value, AND goes on after NULL, which already excludes the row.
+fn filter_column(filter: &Expr, row: &[Column]) -> Expr {
+    let has_parts = matches!(filter, Expr::BinaryExpr(parts) if parts.op.is_logic_operator());
+    if has_parts && !filter.is_volatile() && can_fail(filter, row) {
+        or_null(filter.clone(), Some(filter.clone()))
+    } else {
+        filter.clone()
+    }
 }
 
 /// The calls over columns that `before` computes.
@@ -349,7 +366,8 @@ fn aggregates(
         let arguments = arguments
             .map(|(expr, field)| {
                 let (expr, field) = python::guarded(expr, field, call.filter.as_ref());
-                let (expr, field) = match overflow_guard(&expr, calls) {
+                let guard = (call.filter.as_ref()).and_then(|_| needing(&expr, calls, &row));
+                let (expr, field) = match guard {
                     Some(guard) => {
                         let guarded = case(vec![(guard, expr.clone())], None);
                         let field = LogicalField::nullable(field.logical_type);
@@ -362,8 +380,9 @@ fn aggregates(
             .collect::<Result<_>>()?;
         let filter = match &call.filter {
             Some(filter) => {
-                let field = type_of(filter, &schema)?;
-                Some(before.add(filter.clone(), column(&text::expr(filter, &row), field)))
+                let value = filter_column(filter, &row);
+                let field = type_of(&value, &schema)?;
+                Some(before.add(value, column(&text::expr(filter, &row), field)))
             }
             None => None,
         };

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use weir_dataflow::placeholder;
 
 use super::merge;
-use crate::rel::guard::can_fail;
+use crate::rel::failure::rejects_values;
 use crate::rel::inputs::read_by;
 use crate::rel::sink::SinkPlan;
 use crate::rel::table::has_placeholders;
@@ -30,7 +30,8 @@ fn without(rel: &RelRef, required: &BTreeSet<usize>) -> Option<RelRef> {
     match &rel.op {
         RelOp::Calc(input, filter, projection) => {
             let computed = projection.iter().enumerate();
-            let computed = computed.filter(|(at, expr)| required.contains(at) || can_fail(expr));
+            let computed =
+                computed.filter(|(at, expr)| required.contains(at) || rejects_values(expr));
             let below = read_by(computed.map(|(_, expr)| expr).chain(filter));
             Some(with_inputs(rel, vec![without(input, &below)?]))
         }

@@ -12,7 +12,7 @@ use crate::rel::inputs::{as_input_ref, input_ref, read_by, replace_inputs};
 use crate::rel::walk::{ByAddress, Rewritten};
 use crate::rel::{
     Aggregate, History, Join, JoinShape, RankEnd, Rel, RelOp, RelRef, Scan, SortKey, WindowSource,
-    computed, is_updating,
+    computed, guard, is_updating,
 };
 
 /// Results so far, so that a shared relation is pruned once for each set of columns.
@@ -79,6 +79,12 @@ fn prune_once(memo: &mut Memo, rel: &RelRef, needed: &Needed) -> Pruned {
     let all = || (0..width).map(Some).collect();
     let places = match &mut op {
         RelOp::Scan(scan) => prune_scan(scan, needed),
+        RelOp::Calc(input, filter, projection) if guard::only_checks(rel) => {
+            let below = prune_input(memo, input, &(needed | &read_by(&*filter)), []);
+            move_exprs(filter, &below.places);
+            *projection = (0..below.rel.columns.len()).map(input_ref).collect();
+            below.places
+        }
         RelOp::Calc(input, filter, projection) => {
             let mut kept = needed.clone();
             if kept.is_empty() && !projection.is_empty() {

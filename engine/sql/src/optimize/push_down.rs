@@ -10,11 +10,13 @@ use weir_proto::v1::{JoinKind, WindowKind};
 use crate::budget;
 use crate::rel::expr::{conjunction, conjuncts, is_true};
 use crate::rel::fold::fold;
+use crate::rel::guard::{self, Rows};
 use crate::rel::inputs::{all_inputs, as_input_ref, input_ref, replace_inputs};
-use crate::rel::python::{self, PythonOp};
+use crate::rel::python::{self, Calls};
 use crate::rel::walk::{ByAddress, with_inputs};
 use crate::rel::{
-    Join, JoinShape, Rel, RelOp, RelRef, Scan, Unnest, computed, filter_by, final_rows, guard, join,
+    Column, Join, JoinShape, RankEnd, Rel, RelOp, RelRef, Scan, computed, filter_by, final_rows,
+    join,
 };
 
 /// The same rows, with every condition checked as early as possible.
@@ -34,7 +36,7 @@ impl PushDown {
         if budget::is_exhausted() {
             return rel.clone();
         }
-        let key = (ByAddress(rel.clone()), conditions);
+        let key = (ByAddress(rel.clone()), guard::joined(conditions));
         if let Some(known) = self.done.get(&key) {
             return known.clone();
         }
@@ -46,7 +48,8 @@ impl PushDown {
     fn push_once(&mut self, rel: &RelRef, conditions: Vec<Expr>) -> RelRef {
         match &rel.op {
             RelOp::Calc(input, filter, projection) => {
-                let (moved, above) = guard::split_at_projection(conditions, projection);
+                let (moved, above) =
+                    guard::split_at_projection(conditions, projection, &rel.columns);
                 let below = filter.iter().flat_map(conjuncts).chain(moved).collect();
                 let input = self.push(input, below);
                 let calc = Rel::calc(input, None, projection.clone(), rel.columns.clone());
@@ -58,7 +61,7 @@ impl PushDown {
                 {
                     return self.push(&split, conditions);
                 }
-                let (inside, above) = python::split_conditions(conditions);
+                let (inside, above) = guard::split_at_python(conditions, &rel.columns);
                 filter_by(filtered_scan(rel, scan, inside), above)
             }
             // A session lasts as long as rows of its partition arrive, including rows that a later filter drops.
@@ -72,10 +75,12 @@ impl PushDown {
                     !(repeats_rows && is_random(condition))
                 })
             }
-            RelOp::Unnest(Unnest { input, .. }) | RelOp::Python(PythonOp { input, .. }) => self
-                .through(rel, input, conditions, |condition| {
-                    rel.updating || !is_random(condition)
-                }),
+            RelOp::Unnest(unnest) => self.through(rel, &unnest.input, conditions, |condition| {
+                rel.updating || !is_random(condition)
+            }),
+            RelOp::Python(python) => self.through(rel, &python.input, conditions, |condition| {
+                rel.updating || !is_random(condition)
+            }),
             RelOp::ChangelogNormalize(input, key, _) => {
                 self.through(rel, input, conditions, |condition| {
                     selects_partitions(condition, key)
@@ -87,8 +92,10 @@ impl PushDown {
             RelOp::Rank(rank) => {
                 let (constant, others): (Vec<Expr>, _) =
                     conditions.into_iter().partition(has_no_columns);
+                let operation = (&rel.columns[..], rows_of(rel));
                 let moves = |condition: &Expr| selects_partitions(condition, &rank.partition);
-                let (below, mut above) = split(others, 0..rank.input.columns.len(), moves);
+                let (below, mut above) =
+                    split(others, operation, 0..rank.input.columns.len(), moves);
                 above.extend(constant);
                 filter_by(with_inputs(rel, vec![self.push(&rank.input, below)]), above)
             }
@@ -125,7 +132,8 @@ impl PushDown {
         conditions: Vec<Expr>,
         moves: impl Fn(&Expr) -> bool,
     ) -> RelRef {
-        let (below, above) = split(conditions, 0..input.columns.len(), moves);
+        let operation = (&rel.columns[..], rows_of(rel));
+        let (below, above) = split(conditions, operation, 0..input.columns.len(), moves);
         filter_by(with_inputs(rel, vec![self.push(input, below)]), above)
     }
 
@@ -150,18 +158,35 @@ impl PushDown {
             let moves = moves(allowed);
             move |condition: &Expr| moves(condition) && !(is_lookup && python::is_called(condition))
         };
-        let own = join.condition.iter().flat_map(conjuncts).collect();
-        let (mut left, own) = split(own, left_columns.clone(), moves(matches.left));
-        let (mut right, own) = split(own, right_columns.clone(), moves_right(matches.right));
-        let (more, above) = split(conditions, left_columns, moves(filters.left));
+        let columns = [&join.left.columns[..], &join.right.columns].concat();
+        let pairing = (&columns[..], Rows::SomeDrop);
+        let padding = |kind: JoinKind| (&columns[..], Rows::all_pass_if(join.kind == kind));
+        let own = guard::joined(join.condition.iter().flat_map(conjuncts).collect());
+        let (mut left, own) = split(own, pairing, left_columns.clone(), moves(matches.left));
+        let (mut right, own) = split(
+            own,
+            pairing,
+            right_columns.clone(),
+            moves_right(matches.right),
+        );
+        let (more, above) = split(
+            conditions,
+            padding(JoinKind::Left),
+            left_columns,
+            moves(filters.left),
+        );
         left.extend(more);
-        let (more, above) = split(above, right_columns, moves_right(filters.right));
+        let (more, above) = split(
+            above,
+            padding(JoinKind::Right),
+            right_columns,
+            moves_right(filters.right),
+        );
         right.extend(more);
         join.left = self.push(&join.left, left);
         join.right = self.push(&join.right, right);
-        // An inner join evaluates conditions on both inputs itself, except for Python calls.
         let (own, above) = match join.kind {
-            JoinKind::Inner => python::split_conditions(own.into_iter().chain(above)),
+            JoinKind::Inner => of_inner_join(&join, [own, above].concat(), &columns),
             _ => (own, above),
         };
         join.condition = conjunction(own);
@@ -170,6 +195,29 @@ impl PushDown {
             above,
         )
     }
+}
+
+/// The conditions that an inner join evaluates itself, and those that follow it: Python calls, and the checks of pairs that may be
+/// retracted, which a Calc can hold.
+fn of_inner_join(join: &Join, conditions: Vec<Expr>, columns: &[Column]) -> (Vec<Expr>, Vec<Expr>) {
+    let (own, above) = guard::split_at_python(guard::joined(conditions), columns);
+    if !join::updates(join) {
+        return (own, above);
+    }
+    let (early, checks) = guard::all_in_two(own, columns);
+    (early, [above, checks].concat())
+}
+
+/// For an operation with one input.
+fn rows_of(rel: &Rel) -> Rows {
+    Rows::all_pass_if(match &rel.op {
+        RelOp::Unnest(unnest) => unnest.outer,
+        RelOp::Python(python) => !matches!(python.calls, Calls::Table { outer: false, .. }),
+        // The conditions that pass a rank are on whole partitions.
+        RelOp::Rank(rank) => rank.start == 1 && matches!(rank.end, RankEnd::Constant(1..)),
+        RelOp::ChangelogNormalize(..) => false,
+        _ => true,
+    })
 }
 
 /// The inputs of a join to which a condition may move.
@@ -208,10 +256,11 @@ impl Sides {
 /// Moves the conditions that pass `moves` and read only `columns` to the input that has these columns.
 fn split(
     conditions: Vec<Expr>,
+    operation: (&[Column], Rows),
     columns: std::ops::Range<usize>,
     moves: impl Fn(&Expr) -> bool,
 ) -> (Vec<Expr>, Vec<Expr>) {
-    guard::split(conditions, moves, |condition| {
+    guard::split(conditions, operation, moves, |condition| {
         all_inputs(condition, |index| columns.contains(&index))
             .then(|| replace_inputs(condition, |index| input_ref(index - columns.start)))
     })
@@ -237,7 +286,7 @@ fn selects_partitions(condition: &Expr, partition: &[usize]) -> bool {
 }
 
 fn has_no_columns(condition: &Expr) -> bool {
-    all_inputs(guard::unguarded(condition), |_| false)
+    all_inputs(condition, |_| false)
 }
 
 /// Such a condition is correct anywhere. It goes to a join's left input, where operator identities expect it.
@@ -260,7 +309,8 @@ fn is_random(condition: &Expr) -> bool {
 fn without_padding(kind: JoinKind, conditions: &[Expr], width: usize) -> JoinKind {
     let rejects = |side: &dyn Fn(usize) -> bool| {
         let is_theirs = |operand: &Expr| as_input_ref(operand).is_some_and(side);
-        let mut conditions = conditions.iter().map(guard::unguarded);
+        let mut conditions =
+            (conditions.iter().filter(|it| !guard::is_check(it))).map(guard::written);
         conditions.any(|condition| match condition {
             Expr::BinaryExpr(BinaryExpr { left, op, right }) => {
                 use Operator::{Eq, Gt, GtEq, Lt, LtEq, NotEq};

@@ -8,10 +8,10 @@ use datafusion_expr::Expr;
 use super::merge;
 use crate::budget;
 use crate::catalog::Table;
-use crate::rel::expr::conjunction;
+use crate::rel::expr::{conjunction, conjuncts};
 use crate::rel::inputs::{self, input_ref, replace_inputs};
 use crate::rel::walk::with_inputs;
-use crate::rel::{Column, Rel, RelOp, RelRef, Scan};
+use crate::rel::{Column, Rel, RelOp, RelRef, Scan, guard};
 
 /// Rewrites the queries of a job.
 pub(crate) fn share_scans(rels: &mut [RelRef]) {
@@ -74,14 +74,28 @@ fn union(scans: &[RelRef]) -> Option<RelRef> {
         .split_first()
         .filter(|(_, others)| !others.is_empty())?;
     let mut whole = Rel::clone(first);
+    if let RelOp::Scan(into) = &mut whole.op {
+        into.filter = wanted(into, first);
+    }
     for other in others {
         if let (RelOp::Scan(into), Some(scan)) = (&mut whole.op, scan_of(other)) {
             let places = add_columns(into, &mut whole.columns, scan, other);
-            let moved = scan.filter.as_ref().map(|filter| move_to(filter, &places));
+            let moved = wanted(scan, other).map(|filter| move_to(&filter, &places));
             into.filter = into.filter.take().zip(moved).map(|(a, b)| a.or(b));
         }
     }
     Some(Arc::new(whole))
+}
+
+/// The filter of a scan without its errors, which would take a row from the other readers, too. Each reader repeats its own filter.
+fn wanted(scan: &Scan, rel: &Rel) -> Option<Expr> {
+    let filter = scan.filter.as_ref()?;
+    let (early, checks) = guard::all_in_two(conjuncts(filter), &rel.columns);
+    // Rebuilding a conjunction can change its nesting, and with that its text.
+    if checks.is_empty() {
+        return Some(filter.clone());
+    }
+    conjunction(early)
 }
 
 /// Adds what is missing, and says where each of the scan's columns is.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use datafusion_expr::Expr;
 
-use super::guard::can_fail;
+use super::failure::rejects_values;
 use super::inputs::{as_input_ref, input_ref, references, replace_inputs};
 use super::python::is_called;
 use super::{Column, Rel, RelOp, RelRef, Scan, ScanWatermark};
@@ -93,7 +93,12 @@ pub(crate) fn with_fallible_columns_deferred(rel: &Rel, scan: &Scan) -> Option<R
     }
     let (mut scan, mut columns) = (scan.clone(), rel.columns.clone());
     let watermark = scan.watermark.as_mut();
-    let deferred = Deferred::take_if(&mut columns, &mut scan.projection, watermark, can_fail)?;
+    let deferred = Deferred::take_if(
+        &mut columns,
+        &mut scan.projection,
+        watermark,
+        rejects_values,
+    )?;
     Some(deferred.over(Rel::new(RelOp::Scan(scan), columns, None)))
 }
 

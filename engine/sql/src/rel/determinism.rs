@@ -8,7 +8,7 @@ use weir_proto::v1::JoinKind;
 
 use super::inputs::references;
 use super::sink::SinkPlan;
-use super::{Column, Join, JoinShape, Rel, RelOp, Scan, keys, text, walk};
+use super::{Column, Join, JoinShape, Rel, RelOp, Scan, guard, keys, text, walk};
 
 /// Metadata that is the same in all changes of a row, by the end of its key.
 const ORIGINS: [&str; 8] = [
@@ -115,8 +115,8 @@ fn search(rel: &Rel, compared: &Compared, found: &mut Vec<Finding>) {
         && rel.updating
     {
         let columns = [&join.left.columns[..], &join.right.columns].concat();
-        let condition = join.condition.iter();
-        found.extend(condition.filter_map(|condition| volatile("ON", condition, &columns)));
+        let condition = join.condition.as_ref().and_then(guard::as_written);
+        found.extend(condition.and_then(|condition| volatile("ON", &condition, &columns)));
     }
     if let Some((input, key, fields)) = keys::kept_rows(rel) {
         let row_key = keys::of_kept_rows(rel);
@@ -137,6 +137,7 @@ fn search(rel: &Rel, compared: &Compared, found: &mut Vec<Finding>) {
         RelOp::Calc(input, filter, projection) => {
             let selected = compared.columns.iter();
             let selected = selected.map(|at| (&projection[*at], rel.columns[*at].name.as_str()));
+            let filter = filter.as_ref().and_then(guard::as_written);
             let filter = filter.iter().map(|filter| (filter, "WHERE"));
             let columns = computed(filter.chain(selected), input, found);
             search(input, &compared.with_columns(columns), found);

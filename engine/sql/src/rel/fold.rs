@@ -11,7 +11,7 @@ use weir_expr::coerce::{KNOWN_AS, is_annotation};
 use weir_expr::tree::{map_operands, nodes_within, operands};
 
 use super::expr::{self, type_of};
-use super::guard::is_arithmetic;
+use super::failure::is_arithmetic;
 use crate::budget;
 
 /// A larger constant is left to the task managers. Folding it would take the job manager's memory,

@@ -1,203 +1,216 @@
-//! Keeps expressions that can fail behind the conditions that protect them, as in `WHERE is_number AND CAST(text AS INT) > 5`.
+//! Lets a condition that can fail filter early, without failing on rows that the query excludes.
 //!
-//! When the optimizer moves such an expression ahead of its guard, a copy of the guard moves with it. The original is still checked later, so a
-//! copy never changes the result. Copies are marked and left out of operator identities, which keeps savepoints restorable.
+//! Such a condition `c` moves ahead as `early(c)`, which a row passes if `c` fails on it. `check(c)` stays where the query has the condition, and
+//! raises the error for a row that gets there. Where the two meet again, they are `c`. In an operator's identity `early(c)` stands for `c` and
+//! a check for nothing, which keeps savepoints restorable.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 
 use datafusion_common::ScalarValue;
 use datafusion_common::metadata::FieldMetadata;
-use datafusion_common::tree_node::{Transformed, TreeNode};
-use datafusion_expr::{BinaryExpr, Expr, Operator};
-use weir_expr::cast;
+use datafusion_expr::Expr;
 use weir_expr::coerce::case;
-use weir_expr::functions::rejects_rows;
-use weir_expr::tree::nodes;
+use weir_expr::functions::attempt::{self, CHECK, EARLY};
+use weir_expr::tree::{self, is_call};
 
-use super::expr::{conjunction, conjuncts, is_cheap};
-use super::inputs::{all_inputs, replace_inputs};
-use super::python;
+use super::expr::{conjunction, conjuncts, is_cheap, literal_expr};
+use super::failure::{can_fail, rejects_values};
+use super::inputs::{all_inputs, is_identity, replace_inputs};
+use super::{Column, Rel, RelOp, python};
 
-/// The metadata key that marks the ELSE value of a copy.
-const MARK: &str = "weir.guard";
-/// Limits on the copies, which would otherwise multiply with each projection that they pass.
-pub(crate) const MAX_GUARDS: usize = 16;
-const MAX_GUARD_NODES: usize = 256;
-/// Functions that fail on some values, besides casts and divisions.
-const FALLIBLE: [&str; 9] = [
-    "ELEMENT",
-    "LPAD",
-    "MAP_FROM_ARRAYS",
-    "PARSE_JSON",
-    "RAND_INTEGER",
-    "REPEAT",
-    "RPAD",
-    "__variant_element",
-    "__variant_field",
-];
+/// The metadata key that marks the ELSE value of a [`copy`].
+const COPY: &str = "weir.guard";
 
-/// Whether some row can make an expression fail.
-pub(crate) fn can_fail(expr: &Expr) -> bool {
-    let varies = |divisor: &Expr| !matches!(divisor, Expr::Literal(..));
-    nodes(expr).any(|node| match node {
-        Expr::BinaryExpr(BinaryExpr { op, right, .. }) => {
-            matches!(op, Operator::Divide | Operator::Modulo) && varies(right)
-        }
-        Expr::ScalarFunction(call) => match (call.func.name(), call.args.as_slice()) {
-            ("__divide" | "MOD", [_, divisor, ..]) => varies(divisor),
-            (name, [_, from, to, ..]) if cast::is_cast(name) => {
-                names_text_type(from) && !names_text_type(to)
-            }
-            (name, _) => FALLIBLE.contains(&name) || python::as_call(node).is_some(),
-        },
-        _ => false,
-    })
+/// Whether an operation emits something for each row of its input.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Rows {
+    AllPass,
+    SomeDrop,
 }
 
-/// Whether an expression has arithmetic whose result may not fit. That is so rare that it can still serve as a guard.
-pub(crate) fn can_overflow(expr: &Expr) -> bool {
-    nodes(expr).any(is_arithmetic)
-}
-
-/// Whether the node itself fails by an overflow, and in no other way.
-pub(super) fn is_arithmetic(node: &Expr) -> bool {
-    match node {
-        Expr::BinaryExpr(BinaryExpr { op, .. }) => {
-            matches!(op, Operator::Plus | Operator::Minus | Operator::Multiply)
+impl Rows {
+    pub fn all_pass_if(condition: bool) -> Self {
+        if condition {
+            Self::AllPass
+        } else {
+            Self::SomeDrop
         }
-        Expr::Negative(_) => true,
-        Expr::ScalarFunction(call) => {
-            ["__plus", "__minus", "__times", "ABS", "ROUND"].contains(&call.name())
-                || (is_failing_cast(node) && !call.args.get(1).is_some_and(names_text_type))
-        }
-        _ => false,
     }
 }
 
-/// Whether the node is a cast that some value does not fit.
-fn is_failing_cast(node: &Expr) -> bool {
-    let Expr::ScalarFunction(call) = node else {
-        return false;
-    };
-    let text = |index: usize| literal_text(call.args.get(index)?);
-    cast::is_cast(call.name()) && cast::can_fail(call.name(), text(1), text(2))
+pub(crate) fn is_early(condition: &Expr) -> bool {
+    is_call(condition, EARLY)
 }
 
-fn names_text_type(argument: &Expr) -> bool {
-    literal_text(argument).is_some_and(|name| name.contains("CHAR") || name.contains("STRING"))
+pub(crate) fn is_check(condition: &Expr) -> bool {
+    is_call(condition, CHECK)
 }
 
-fn literal_text(argument: &Expr) -> Option<&str> {
-    argument.as_literal()?.try_as_str()?
-}
-
-/// `CASE WHEN guard THEN then ELSE otherwise END`, marked as a copy.
-pub(crate) fn marked(guard: Expr, then: Expr, otherwise: bool) -> Expr {
-    let mark = FieldMetadata::from(BTreeMap::from([(MARK.to_owned(), String::new())]));
-    let otherwise = Expr::Literal(ScalarValue::Boolean(Some(otherwise)), Some(mark));
-    case(vec![(guard, then)], Some(otherwise))
-}
-
-/// The arguments of [`marked`].
-fn unmarked(expr: &Expr) -> Option<(&Expr, &Expr, bool)> {
-    let Expr::Case(case) = expr else { return None };
-    match (case.when_then_expr.as_slice(), case.else_expr.as_deref()?) {
-        ([(guard, then)], Expr::Literal(ScalarValue::Boolean(Some(otherwise)), Some(mark)))
-            if mark.inner().contains_key(MARK) =>
-        {
-            Some((guard, then, *otherwise))
+/// The condition that an early conjunct or a check is for.
+pub(crate) fn written(condition: &Expr) -> &Expr {
+    match condition {
+        Expr::ScalarFunction(call) if is_early(condition) || is_check(condition) => {
+            call.args.first().unwrap_or(condition)
         }
-        _ => None,
-    }
-}
-
-/// One conjunct without the guards that moved with it.
-pub(crate) fn unguarded(condition: &Expr) -> &Expr {
-    match unmarked(condition) {
-        Some((_, condition, true)) => condition,
         _ => condition,
     }
 }
 
-/// A filter without any copies of guards.
-pub(crate) fn as_written(filter: &Expr) -> Option<Expr> {
-    let is_copy = |condition: &Expr| matches!(unmarked(condition), Some((_, _, false)));
-    let mut conditions = conjuncts(filter);
-    let all = conditions.len();
-    conditions.retain(|condition| !is_copy(condition));
-    // Rebuilding a conjunction can change its nesting, and with that its text.
-    let filter = match conditions.len() == all {
-        true => filter.clone(),
-        false => conjunction(conditions)?,
-    };
-    let stripped = filter.transform_up(|node| {
-        Ok(match unmarked(&node) {
-            Some((_, condition, true)) => Transformed::yes(condition.clone()),
-            _ => Transformed::no(node),
-        })
-    });
-    stripped.ok().map(|stripped| stripped.data)
+/// A conjunct as one that cannot fail, and the check that raises its errors. Either is `None` if it has nothing to do.
+pub(crate) fn in_two(condition: Expr, columns: &[Column]) -> (Option<Expr>, Option<Expr>) {
+    if is_check(&condition) {
+        (None, Some(condition))
+    } else if is_early(&condition) || !can_fail(&condition, columns) {
+        (Some(condition), None)
+    } else {
+        let check = attempt::check(condition.clone());
+        (Some(attempt::early(condition)), Some(check))
+    }
 }
 
-/// Splits conditions into those that move to an input and those that stay, both in their order.
+/// [`in_two`] for each conjunct.
+pub(crate) fn all_in_two(conditions: Vec<Expr>, columns: &[Column]) -> (Vec<Expr>, Vec<Expr>) {
+    let (mut early, mut checks) = (Vec::new(), Vec::new());
+    for condition in conditions {
+        let (own, check) = in_two(condition, columns);
+        early.extend(own);
+        checks.extend(check);
+    }
+    (early, checks)
+}
+
+/// Joins the parts that [`in_two`] has made, where both are among the conjuncts.
+pub(crate) fn joined(conditions: Vec<Expr>) -> Vec<Expr> {
+    let of_kind = |test: fn(&Expr) -> bool| {
+        let parts = conditions.iter().filter(move |it| test(it));
+        HashSet::<Expr>::from_iter(parts.map(written).cloned())
+    };
+    let both = &of_kind(is_early) & &of_kind(is_check);
+    if both.is_empty() {
+        return conditions;
+    }
+    let join = |condition: Expr| {
+        if !both.contains(written(&condition)) {
+            return Some(condition);
+        }
+        (!is_check(&condition)).then(|| written(&condition).clone())
+    };
+    conditions.into_iter().filter_map(join).collect()
+}
+
+/// A condition that only repeats a later one, and so is no part of an identity.
+pub(crate) fn copy(condition: Expr) -> Expr {
+    let mark = FieldMetadata::from(BTreeMap::from([(COPY.to_owned(), String::new())]));
+    let otherwise = Expr::Literal(ScalarValue::Boolean(Some(false)), Some(mark));
+    case(
+        vec![(condition, literal_expr(true.into()))],
+        Some(otherwise),
+    )
+}
+
+fn is_copy(condition: &Expr) -> bool {
+    let Expr::Case(case) = condition else {
+        return false;
+    };
+    matches!(case.else_expr.as_deref(), Some(Expr::Literal(_, Some(mark))) if mark.inner().contains_key(COPY))
+}
+
+/// The conjuncts of a filter that decide which rows pass.
+pub(crate) fn deciding(filter: &Expr) -> Vec<Expr> {
+    let mut conditions = conjuncts(filter);
+    conditions.retain(|condition| !is_copy(condition) && !is_check(condition));
+    conditions
+}
+
+/// A filter as it is for rows on which nothing fails.
+pub(crate) fn as_written(filter: &Expr) -> Option<Expr> {
+    let conditions = deciding(filter);
+    // Rebuilding a conjunction can change its nesting, and with that its text.
+    let filter = if conditions.len() == conjuncts(filter).len() {
+        filter.clone()
+    } else {
+        conjunction(conditions)?
+    };
+    let plain = |node: &Expr| is_early(node).then(|| written(node).clone());
+    Some(tree::replace(filter, plain))
+}
+
+/// Whether a relation does nothing but raise errors. The rest of the plan is what it would be without it.
+pub(crate) fn only_checks(rel: &Rel) -> bool {
+    matches!(&rel.op, RelOp::Calc(input, Some(filter), projection)
+        if conjuncts(filter).iter().all(is_check)
+            && is_identity(projection, input.columns.len())
+            && input.columns == rel.columns)
+}
+
+/// Splits conditions over `columns` into those that move ahead of an operation and those that stay behind it.
 ///
-/// `rewrite` gives a condition over the input's columns, if the input has them. A moved condition that can fail lets the rows pass that its
-/// guards will drop. Skipping them instead would be wrong below an operator that needs whole partitions.
+/// `rewrite` gives a condition over the input's columns, if the input has them. A moved condition leaves a check behind if the operation or a
+/// condition that stays may exclude a row on which it fails.
 pub(crate) fn split(
     conditions: Vec<Expr>,
+    (columns, rows): (&[Column], Rows),
     moves: impl Fn(&Expr) -> bool,
     rewrite: impl Fn(&Expr) -> Option<Expr>,
 ) -> (Vec<Expr>, Vec<Expr>) {
-    let (mut moved, mut kept) = (Vec::new(), Vec::new());
-    let mut passed: Vec<Expr> = Vec::new();
-    // A Python call is too expensive to copy, so what it may guard stays behind it.
+    let mut moving = Vec::new();
+    let mut kept: Vec<Expr> = Vec::new();
     let mut behind_python = false;
     for condition in conditions {
-        let plain = unguarded(&condition);
-        let may_move = moves(plain) && !(behind_python && can_fail(plain));
-        let Some(rewritten) = may_move.then(|| rewrite(plain)).flatten() else {
-            behind_python |= python::is_called(plain);
-            if passed.len() < MAX_GUARDS && !can_fail(plain) {
-                passed.push(plain.clone());
-            }
+        let is_called = python::is_called(&condition);
+        // A Python call has no early form, so it stays behind the conditions on its input.
+        let stays = (behind_python && rejects_values(&condition))
+            || (is_called && (kept.iter()).any(|it| !is_check(it) && rewrite(it).is_some()));
+        if !stays
+            && moves(written(&condition))
+            && let Some(rewritten) = rewrite(&condition)
+        {
+            moving.push((condition, rewritten, behind_python));
+        } else {
+            behind_python |= is_called;
             kept.push(condition);
-            continue;
-        };
-        if !needs_guard(plain) && !can_overflow(plain) {
+        }
+    }
+    let may_exclude = |it: &Expr| !is_check(it) && !python::is_called(it);
+    let is_overtaking = rows == Rows::SomeDrop || kept.iter().any(may_exclude);
+    let mut moved = Vec::new();
+    for (condition, rewritten, behind_python) in moving {
+        if !is_overtaking && !behind_python {
             moved.push(rewritten);
             continue;
         }
-        let own = unmarked(&condition).map_or_else(Vec::new, |(guards, ..)| conjuncts(guards));
-        let guards = own.iter().chain(&passed).filter_map(&rewrite);
-        let guards = guards
-            .filter(|it| can_copy(it) && !python::is_called(it))
-            .take(MAX_GUARDS);
-        moved.push(match conjunction(guards) {
-            Some(guards) => marked(guards, rewritten, true),
-            None => rewritten,
-        });
+        match in_two(condition, columns) {
+            (None, check) => kept.extend(check),
+            (Some(_), None) => moved.push(rewritten),
+            (Some(_), Some(check)) => {
+                moved.push(attempt::early(rewritten));
+                kept.push(check);
+            }
+        }
     }
     (moved, kept)
 }
 
-/// Whether guards are copied to an expression. Unlike [`can_fail`], this does not affect the shape of a plan.
-pub(crate) fn needs_guard(expr: &Expr) -> bool {
-    let rejects = |node: &Expr| matches!(node, Expr::ScalarFunction(call) if rejects_rows(call));
-    can_fail(expr) || nodes(expr).any(|node| is_failing_cast(node) || rejects(node))
-}
-
-/// [`split`] for a projection. A condition on a computed column stays, so that the column is not computed twice.
+/// [`split`] for a projection with these `columns`. A condition on a computed column stays, so that the column is not computed twice.
 pub(crate) fn split_at_projection(
     conditions: Vec<Expr>,
     projection: &[Expr],
+    columns: &[Column],
 ) -> (Vec<Expr>, Vec<Expr>) {
     split(
         conditions,
+        (columns, Rows::AllPass),
         |condition| all_inputs(condition, |index| is_cheap(&projection[index])),
         |condition| Some(replace_inputs(condition, |index| projection[index].clone())),
     )
 }
 
-pub(crate) fn can_copy(guard: &Expr) -> bool {
-    nodes(guard).count() <= MAX_GUARD_NODES && !guard.is_volatile()
+/// Splits conditions into those that can be checked before any Python call, and the others.
+pub(crate) fn split_at_python(conditions: Vec<Expr>, columns: &[Column]) -> (Vec<Expr>, Vec<Expr>) {
+    split(
+        conditions,
+        (columns, Rows::AllPass),
+        |condition| !python::is_called(condition),
+        |condition| Some(condition.clone()),
+    )
 }

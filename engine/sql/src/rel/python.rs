@@ -16,7 +16,7 @@ use sqlparser::tokenizer::Location;
 use weir_expr::tree;
 use weir_proto::v1::python_function::Kind;
 
-use super::{RelRef, guard};
+use super::RelRef;
 use crate::error::{Result, SqlError};
 use crate::python::Signature;
 
@@ -171,18 +171,6 @@ pub(crate) fn is_called(expr: &Expr) -> bool {
 /// Fails if an expression calls Python. `place` completes "Python function 'f' in ...".
 pub(crate) fn refuse(expr: &Expr, place: &str) -> Result<()> {
     first_call(expr).map_or(Ok(()), |callee| Err(callee.refusal(place)))
-}
-
-/// Splits conditions into those that can be checked before any Python call, and the others. A
-/// condition that can fail stays behind a Python call, which may be its guard.
-pub(crate) fn split_conditions(
-    conditions: impl IntoIterator<Item = Expr>,
-) -> (Vec<Expr>, Vec<Expr>) {
-    let mut has_call = false;
-    conditions.into_iter().partition(|condition| {
-        has_call |= is_called(condition);
-        !has_call || !guard::can_fail(condition)
-    })
 }
 
 pub(crate) fn is_pandas(signature: &Signature) -> bool {

@@ -138,7 +138,8 @@ pub(crate) fn bound(input: &RelRef, filter: &Expr) -> Option<(RelRef, Option<Exp
             if !reads_over(below) {
                 return None;
             }
-            let (moved, above) = guard::split_at_projection(conjuncts(filter), projection);
+            let (moved, above) =
+                guard::split_at_projection(conjuncts(filter), projection, &input.columns);
             let all = conjunction(own.iter().flat_map(conjuncts).chain(moved))?;
             let (below, rest) = bound(below, &all)?;
             let calc = Rel::calc(below, rest, projection.clone(), input.columns.clone());
@@ -147,10 +148,16 @@ pub(crate) fn bound(input: &RelRef, filter: &Expr) -> Option<(RelRef, Option<Exp
         // A condition on the keys removes whole groups.
         RelOp::GroupAggregate(group) if reads_over(input) => {
             let (below, keys) = (&group.input, &group.keys);
-            let (on_keys, above): (Vec<_>, Vec<_>) = (conjuncts(filter).into_iter())
-                .partition(|part| !part.is_volatile() && all_inputs(part, |at| at < keys.len()));
-            let moved = replace_inputs(&conjunction(on_keys)?, |at| input_ref(keys[at]));
-            let (below, rest) = bound(below, &moved)?;
+            let (on_keys, above) = guard::split(
+                conjuncts(filter),
+                (&input.columns, guard::Rows::AllPass),
+                |part| !part.is_volatile(),
+                |part| {
+                    all_inputs(part, |at| at < keys.len())
+                        .then(|| replace_inputs(part, |at| input_ref(keys[at])))
+                },
+            );
+            let (below, rest) = bound(below, &conjunction(on_keys)?)?;
             let below = filter_by(below, Vec::from_iter(rest));
             Some((with_inputs(input, vec![below]), conjunction(above)))
         }

@@ -14,6 +14,8 @@ pub enum Condition {
     IsNull(usize),
     IsNotNull(usize),
     NotAbove(usize, usize),
+    /// `12 / (column - pole) > 0`, which fails on the pole. [`Self::random`] does not give it.
+    Quotient(usize, i64),
     And(Box<Self>, Box<Self>),
     Or(Box<Self>, Box<Self>),
     Not(Box<Self>),
@@ -59,6 +61,7 @@ impl Condition {
             Self::IsNull(column) => format!("{prefix}{column} IS NULL"),
             Self::IsNotNull(column) => format!("{prefix}{column} IS NOT NULL"),
             Self::NotAbove(a, b) => format!("{prefix}{a} <= {prefix}{b}"),
+            Self::Quotient(column, pole) => format!("12 / ({prefix}{column} - ({pole})) > 0"),
             Self::And(a, b) => format!("({} AND {})", a.sql(prefix), b.sql(prefix)),
             Self::Or(a, b) => format!("({} OR {})", a.sql(prefix), b.sql(prefix)),
             Self::Not(a) => format!("NOT ({})", a.sql(prefix)),
@@ -85,6 +88,7 @@ impl Condition {
                 known(&row[*a]).and(known(&row[*b]))?;
                 Some(row[*a] <= row[*b])
             }
+            Self::Quotient(column, pole) => Some(12 / (row[*column].int()? - pole) > 0),
             Self::And(a, b) => match (a.holds(row), b.holds(row)) {
                 (Some(false), _) | (_, Some(false)) => Some(false),
                 (Some(true), Some(true)) => Some(true),

@@ -10,6 +10,7 @@ mod call_verdicts;
 mod declared;
 mod expr;
 mod failure;
+mod guards;
 mod identity_verdicts;
 mod job;
 mod keyed_sinks;

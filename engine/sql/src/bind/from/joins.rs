@@ -7,6 +7,7 @@ use itertools::Itertools;
 use sqlparser::ast::{Join, JoinConstraint, JoinOperator, TableFactor, TableWithJoins};
 use weir_proto::v1::JoinKind;
 
+use super::order;
 use crate::bind::as_of::{self, AsOf};
 use crate::bind::expr::Analyzer;
 use crate::bind::lateral::Lateral;
@@ -66,6 +67,7 @@ impl Binder<'_> {
         refuse_global(tables)?;
         let mut planned = Vec::with_capacity(later.len());
         let mut whole = joined.1.clone();
+        let mut joins = Vec::with_capacity(later.len());
         for (factor, operator) in later {
             budget::spend(whole.columns.len())?;
             let (kind, constraint) = join_kind(operator).map_err(|error| error.at(factor))?;
@@ -84,9 +86,16 @@ impl Binder<'_> {
                     .map_err(|error| error.at(factor))?;
             }
             planned.push((item, scope, operator, factor));
+            joins.push(order::Joined {
+                first_column: width,
+                has_condition: !matches!(constraint, None | Some(JoinConstraint::None)),
+            });
         }
         whole.outer = outer;
         let mut conditions = where_conditions(self.context, selection, &whole)?;
+        if !joins.is_empty() {
+            conditions = order::of_where(conditions, &whole.row(), &joins);
+        }
         // WHERE must see the rows that a RIGHT or FULL join pads, so no join in front of one may evaluate it.
         let pads_left = |(kind, _)| matches!(kind, JoinKind::Right | JoinKind::Full);
         let last_padding = planned
@@ -240,15 +249,17 @@ fn joined_by(
     };
     let mut conditions = match constraint {
         Some(JoinConstraint::On(on)) => {
-            conjuncts(&Analyzer::new(context, &scope, "ON")?.condition(on)?)
+            let on = Analyzer::new(context, &scope, "ON")?.condition(on)?;
+            order::of_on(conjuncts(&on), &scope.row(), width)
         }
         _ => std::mem::take(&mut using.conditions),
     };
     if kind == JoinKind::Inner {
-        let width = scope.columns.len();
-        let (mine, others) = std::mem::take(selection)
-            .into_iter()
-            .partition(|condition| all_inputs(condition, |index| index < width));
+        let is_mine = |condition: &Expr| {
+            all_inputs(condition, |index| index < scope.columns.len())
+                && order::is_for_join(condition, width)
+        };
+        let (mine, others) = std::mem::take(selection).into_iter().partition(is_mine);
         conditions.extend::<Vec<Expr>>(mine);
         *selection = others;
     }

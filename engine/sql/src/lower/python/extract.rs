@@ -13,8 +13,9 @@ use super::round::{Round, Value};
 use crate::budget;
 use crate::error::{Result, SqlError};
 use crate::rel::expr::{column, conjunction, conjuncts, is_cheap, literal_expr, type_of};
+use crate::rel::guard::split_at_python;
 use crate::rel::inputs::{as_input_ref, input_ref, is_identity, read_by, replace_inputs};
-use crate::rel::python::{Calls, ColumnCall, PythonOp, is_called, split_conditions};
+use crate::rel::python::{Calls, ColumnCall, PythonOp, is_called};
 use crate::rel::{Column, Projection, Rel, RelOp, RelRef, expr_schema, text};
 
 /// What is left to compute over the columns of `input`.
@@ -62,7 +63,7 @@ pub(super) fn append_results(input: RelRef, projection: Vec<Expr>) -> Result<(Re
 /// The first `kept` columns stay in their places.
 fn next_round(rest: Remainder, kept: usize) -> Result<Remainder> {
     let width = rest.input.columns.len();
-    let (early, mut conditions) = split_conditions(rest.conditions);
+    let (early, mut conditions) = split_at_python(rest.conditions, &rest.input.columns);
     let mut projection = rest.projection;
     let mut round = Round::new(width);
     // Without conditions, all columns take part. Otherwise only the first condition does.

@@ -1,0 +1,86 @@
+//! Joins take the conditions of WHERE and ON out of their written order. This keeps those from failing on rows that they would not see.
+//!
+//! An equality that stays as it is may become a key that fails on any row of its input. An early one becomes a key that has no partner
+//! where it fails. See [`crate::rel::guard`].
+
+use datafusion_expr::{BinaryExpr, Expr, Operator};
+
+use crate::rel::Column;
+use crate::rel::guard::{self, in_two};
+use crate::rel::inputs::{all_inputs, read_by};
+
+/// A relation of FROM other than the first one.
+pub(super) struct Joined {
+    pub first_column: usize,
+    /// Whether it has ON or USING.
+    pub has_condition: bool,
+}
+
+/// Whether a condition equates the columns before `width` with those from there on.
+fn may_be_key(condition: &Expr, width: usize) -> bool {
+    let Expr::BinaryExpr(BinaryExpr { left, op, right }) = condition else {
+        return false;
+    };
+    let is_pair = |first: &Expr, second: &Expr| {
+        all_inputs(first, |index| index < width) && all_inputs(second, |index| index >= width)
+    };
+    matches!(op, Operator::Eq | Operator::IsNotDistinctFrom)
+        && reads_both(condition, width)
+        && (is_pair(left, right) || is_pair(right, left))
+}
+
+fn reads_both(condition: &Expr, width: usize) -> bool {
+    !all_inputs(condition, |index| index < width) && !all_inputs(condition, |index| index >= width)
+}
+
+fn push_in_two(conditions: &mut Vec<Expr>, condition: Expr, columns: &[Column]) {
+    let (early, check) = in_two(condition, columns);
+    conditions.extend(early.into_iter().chain(check));
+}
+
+/// The conjuncts of ON, over `columns` of which the left input has `width`.
+pub(super) fn of_on(written: Vec<Expr>, columns: &[Column], width: usize) -> Vec<Expr> {
+    let mut conditions = Vec::with_capacity(written.len());
+    let mut is_guarded = false;
+    for condition in written {
+        let excludes_pairs = reads_both(&condition, width);
+        if is_guarded && may_be_key(&condition, width) {
+            push_in_two(&mut conditions, condition, columns);
+        } else {
+            conditions.push(condition);
+        }
+        is_guarded |= excludes_pairs;
+    }
+    conditions
+}
+
+/// The conjuncts of WHERE, over the `columns` of FROM and then those of an outer query.
+pub(super) fn of_where(written: Vec<Expr>, columns: &[Column], joins: &[Joined]) -> Vec<Expr> {
+    let mut conditions = Vec::with_capacity(written.len());
+    // The last join that has a condition on pairs so far.
+    let mut guarded = joins.iter().rposition(|join| join.has_condition);
+    for condition in written {
+        let last = read_by([&condition]).last().copied().unwrap_or(0);
+        if last >= columns.len() {
+            conditions.push(condition);
+            continue;
+        }
+        let join = (joins.iter().rposition(|join| join.first_column <= last))
+            .filter(|join| reads_both(&condition, joins[*join].first_column));
+        let is_first_key = join.is_some_and(|own| {
+            guarded < Some(own) && may_be_key(&condition, joins[own].first_column)
+        });
+        if is_first_key {
+            conditions.push(condition);
+        } else {
+            push_in_two(&mut conditions, condition, columns);
+        }
+        guarded = guarded.max(join);
+    }
+    conditions
+}
+
+/// Whether a join may take a conjunct of WHERE that reads only its columns. A check waits for the end of FROM, unless it may be for a key.
+pub(super) fn is_for_join(condition: &Expr, width: usize) -> bool {
+    !guard::is_check(condition) || may_be_key(guard::written(condition), width)
+}
