@@ -41,6 +41,7 @@ mod select_list;
 mod set_operation;
 mod signature;
 pub(crate) mod sink;
+mod snapshot;
 mod source_watermark;
 mod subqueries_of_groups;
 mod subquery;

@@ -45,6 +45,73 @@ fn a_connector_with_lookups_keeps_its_lookup_join() {
     assert!(!line(&enriched("files"), "LookupJoin").is_empty());
 }
 
+fn with_snapshot(call: &str) -> String {
+    format!("SELECT o.id, s.name FROM orders o LEFT JOIN LATERAL {call} AS s ON s.id = o.shop")
+}
+
+#[test]
+fn a_snapshot_is_the_same_join_and_reads_its_table() {
+    let plan = |call: &str| explain(&mut session(TABLES), &with_snapshot(call));
+    for table in ["shops", "changes", "open_shops", "last_orders", "counts"] {
+        assert_eq!(
+            plan(&format!("SNAPSHOT(input => TABLE {table})")),
+            enriched(table)
+        );
+    }
+    assert_eq!(plan("TABLE(snapshot(TABLE shops))"), enriched("shops"));
+    let read = plan("SNAPSHOT(TABLE files)");
+    assert!(line(&read, "TemporalJoin").contains("asOf=[PROCTIME]"));
+}
+
+#[test]
+fn a_snapshot_refuses_what_it_cannot_honor() {
+    let error = |query: &str| run(&mut session(TABLES), query).unwrap_err();
+    for (arguments, expected) in [
+        (
+            "TABLE shops, state_ttl => INTERVAL '1' DAY",
+            "argument 'state_ttl'",
+        ),
+        (
+            "TABLE shops, load_completed_time => CURRENT_TIMESTAMP",
+            "argument 'load_completed_time'",
+        ),
+        (
+            "TABLE shops, load_completed_idle_timeout => INTERVAL '1' MINUTE",
+            "argument 'load_completed_idle_timeout'",
+        ),
+        ("TABLE shops, uid => 'a'", "no parameter 'uid'"),
+        ("TABLE shops PARTITION BY id", "PARTITION BY"),
+        (
+            "TABLE shops, DESCRIPTOR(name)",
+            "not an event-time attribute",
+        ),
+        ("TABLE shops, DESCRIPTOR(ts)", "no column 'ts'"),
+        ("on_time => DESCRIPTOR(ts)", "required argument 'input'"),
+        ("TABLE orders, DESCRIPTOR(ts)", "requires a primary key"),
+    ] {
+        let error = error(&with_snapshot(&format!("SNAPSHOT({arguments})")));
+        assert!(error.contains(expected), "{error}");
+    }
+    for (from, expected) in [
+        ("SNAPSHOT(TABLE shops)", "only after LATERAL"),
+        (
+            "orders JOIN TABLE(SNAPSHOT(TABLE shops)) ON TRUE",
+            "only after LATERAL",
+        ),
+        (
+            "orders FULL JOIN LATERAL SNAPSHOT(TABLE shops) ON TRUE",
+            "only INNER JOIN and LEFT JOIN",
+        ),
+        (
+            "orders, LATERAL SNAPSHOT(TABLE shops)",
+            "no equality condition on 'id'",
+        ),
+    ] {
+        let error = error(&format!("SELECT 1 FROM {from}"));
+        assert!(error.contains(expected), "{error}");
+    }
+}
+
 #[test]
 fn the_condition_needs_the_whole_key() {
     let query = "SELECT 1 FROM orders o JOIN shops FOR SYSTEM_TIME AS OF o.pt AS s ON s.name = 'a'";

@@ -246,6 +246,12 @@ impl AsOf {
             settings,
         }
     }
+
+    /// The rows that a table which is read has when each row arrives.
+    pub(super) fn current(rel: RelRef, settings: Settings) -> Self {
+        Self::new(rel, Time::Processing, Some(settings))
+    }
+
     /// The join. `conditions` are over left columns ++ the table's.
     pub(super) fn join(
         self,

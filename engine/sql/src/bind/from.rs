@@ -22,7 +22,7 @@ use super::query::{Binder, rename};
 use super::scope::Scope;
 use super::subquery::{self, Named};
 use super::tvf::{TvfInput, WindowTvf, window_tvf};
-use super::{join, signature, unnest, values};
+use super::{join, signature, snapshot, unnest, values};
 use crate::catalog::Relation;
 use crate::context::PlanContext;
 use crate::error::{Result, SqlError};
@@ -207,7 +207,7 @@ impl Binder<'_> {
     }
 
     /// A common table expression, table or view.
-    fn named(&mut self, name: &ObjectName) -> Result<RelRef> {
+    pub(super) fn named(&mut self, name: &ObjectName) -> Result<RelRef> {
         if let Some(rel) = self.named_cte(name) {
             return Ok(rel.clone());
         }
@@ -294,6 +294,9 @@ fn check_names(hint: &str, named: &[(String, u64)], scope: &Scope) -> Result<()>
 }
 
 fn refused(context: &PlanContext<'_>, factor: &TableFactor) -> SqlError {
+    if let Some(error) = snapshot::misplaced(factor) {
+        return error;
+    }
     let what = match factor {
         TableFactor::Function { name, .. } => {
             let function = table::lateral_function(factor);
@@ -333,7 +336,7 @@ fn unknown_lateral(context: &PlanContext<'_>, name: &ObjectName) -> SqlError {
 }
 
 /// Under its alias, or its own name.
-fn aliased(rel: RelRef, own: Option<&str>, alias: Option<&TableAlias>) -> Result<Named> {
+pub(super) fn aliased(rel: RelRef, own: Option<&str>, alias: Option<&TableAlias>) -> Result<Named> {
     let rel = rename(rel, &column_aliases(alias))?;
     let qualifier = alias.map(|alias| alias.name.value.as_str()).or(own);
     let scope = Scope::of_relation(qualifier, &rel.columns);

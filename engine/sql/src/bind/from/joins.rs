@@ -14,6 +14,7 @@ use crate::bind::lateral::Lateral;
 use crate::bind::python::table::{self, TableCall};
 use crate::bind::query::Binder;
 use crate::bind::scope::Scope;
+use crate::bind::snapshot::Snapshot;
 use crate::bind::subquery::{Named, on_clause};
 use crate::bind::unnest::select::SelectedElements;
 use crate::bind::unnest::{self, Unnested};
@@ -221,6 +222,17 @@ impl Binder<'_> {
                 .lateral(query, kind, front)
                 .map_err(|error| error.at(factor))?;
             return Ok((Item::Lateral(lateral), scope));
+        }
+        if let Some(call) = Snapshot::of(factor) {
+            let located = |error: SqlError| error.at(factor);
+            let (rel, scope) = self.snapshot(&call, kind).map_err(located)?;
+            // In a batch, the table's current rows are its final ones.
+            let item = if self.context.options.is_batch() {
+                Item::Relation(rel)
+            } else {
+                Item::AsOf(self.current_rows(rel, &scope).map_err(located)?)
+            };
+            return Ok((item, scope));
         }
         if let Some((table, time)) = as_of::version(factor) {
             let (as_of, scope) = self.as_of((&table, time), (first, front))?;
