@@ -181,19 +181,36 @@ fn default_texts(call: &Call, index: usize) -> Result<Option<ArrayRef>> {
     Ok(Some(arrow::compute::cast(array, &DataType::Utf8)?))
 }
 
-/// A scalar's text, if it can be cast to the type without a loss.
+/// The text, if it can be cast to the type without a loss. Numbers may be rounded to a DECIMAL, FLOAT or DOUBLE.
 fn fitting<'a>(text: Cow<'a, str>, target: &LogicalType) -> Option<Cow<'a, str>> {
     let fits = match target {
         T::Boolean => convert::boolean(&text).is_ok(),
+        T::TinyInt => convert::integer::<i8>(&text, Rounding::Exact).is_ok(),
+        T::SmallInt => convert::integer::<i16>(&text, Rounding::Exact).is_ok(),
         T::Int => convert::integer::<i32>(&text, Rounding::Exact).is_ok(),
+        T::BigInt => convert::integer::<i64>(&text, Rounding::Exact).is_ok(),
+        T::Decimal(precision, scale) => {
+            convert::decimal(&text, *precision, *scale, Rounding::HalfUp).is_ok()
+        }
+        T::Float => convert::float::<f32>(&text).is_ok(),
         T::Double => convert::float::<f64>(&text).is_ok(),
         T::Char(most) | T::VarChar(most) => {
             let most = *most as usize;
             text.len() <= most || text.chars().count() <= most
         }
+        T::Array(element) if element.logical_type != STRING => {
+            all_fit(&text, &element.logical_type)
+        }
         _ => true,
     };
     fits.then_some(text)
+}
+
+fn all_fit(array: &str, target: &LogicalType) -> bool {
+    Document::new(array).elements(array).all(|element| {
+        let text = json::unquote(element).unwrap_or(element.into());
+        element == "null" || fitting(text, target).is_some()
+    })
 }
 
 /// An object or array.
@@ -258,7 +275,7 @@ fn query(call: &Call) -> Result<ArrayRef> {
         .map_err(|error| exec_datafusion_err!("{error}"))
 }
 
-/// RETURNING ARRAY<STRING>: the elements as texts, strings without their quotes.
+/// RETURNING ARRAY: the elements are cast from their texts, strings without their quotes.
 fn text_lists(
     outcomes: impl Iterator<Item = Result<Option<String>>>,
     target: &LogicalType,

@@ -6,10 +6,13 @@ use sqlparser::ast::{
     self, FunctionArg, FunctionArgExpr, FunctionArgumentClause, FunctionArgumentList,
     JsonNullClause,
 };
+use weir_dataflow::types::LogicalType;
+use weir_expr::coerce::types::{is_numeric, is_text};
 
 use super::expr::{Analyzer, unsupported};
 use crate::error::{Result, SqlError};
 use crate::parse::syntax::{as_text, call_of, positional};
+use crate::parse::types::parse_type_text;
 use crate::rel::expr::{literal_expr, scalar, text};
 
 /// A call of a function that has clauses; `None` if it is none of these.
@@ -66,20 +69,29 @@ fn check_returning(name: &str, list: &FunctionArgumentList) -> Result<()> {
     let Some(written) = clause(list, "RETURNING").and_then(as_text) else {
         return Ok(());
     };
-    let is_text =
-        written == "STRING" || written.starts_with("VARCHAR") || written.starts_with("CHAR");
-    let others: &[&str] = if name.eq_ignore_ascii_case("JSON_VALUE") {
-        &["BOOLEAN", "INT", "DOUBLE"]
-    } else {
-        &["ARRAY<STRING>"]
+    let is_value = name.eq_ignore_ascii_case("JSON_VALUE");
+    let is_supported = match parse_type_text(written)?.logical_type {
+        LogicalType::Array(element) => {
+            !is_value && element.nullable && is_scalar(&element.logical_type)
+        }
+        other => is_text(&other) || (is_value && is_scalar(&other)),
     };
-    if is_text || others.contains(&written) {
+    if is_supported {
         return Ok(());
     }
+    let supported = if is_value {
+        "STRING, BOOLEAN and numbers"
+    } else {
+        "STRING, and an ARRAY of STRING, BOOLEAN or numbers"
+    };
     Err(
         SqlError::new(format!("{name} does not support RETURNING {written}"))
-            .hint(format!("supported types: STRING, {}", others.join(", "))),
+            .hint(format!("supported types: {supported}")),
     )
+}
+
+fn is_scalar(of: &LogicalType) -> bool {
+    is_text(of) || is_numeric(of) || *of == LogicalType::Boolean
 }
 
 /// The text and the path, then each clause's text or what holds without it.
