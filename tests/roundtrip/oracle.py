@@ -7,6 +7,7 @@ import math
 import re
 from decimal import Decimal
 from fractions import Fraction
+from uuid import UUID
 
 from values import DAY, Bits, Date, Duration, Float32, Instant, Local, Opaque, Padded, Printed, Time, Views, Year, ZonedTime, days_of, moment, utc_offset
 
@@ -68,6 +69,8 @@ def is_same_scalar(value, stored, zone):
         return is_same_text(value, stored, zone)
     if isinstance(value, bytes):
         return is_same_bytes(value, stored)
+    if isinstance(value, UUID):
+        return stored in (value, value.bytes) or text_of(stored) == str(value)
     if isinstance(value, NUMBERS):
         return not numbers_of(value).isdisjoint(numbers_of(stored))
     if isinstance(value, Duration):
@@ -106,7 +109,7 @@ def is_same_bytes(data, stored):
     text = text_of(stored)
     if text is not None:
         return text.encode() == data or text in (base64.b64encode(data).decode(), "\\x" + data.hex())
-    return data == stored
+    return data == (stored.bytes if isinstance(stored, UUID) else stored)
 
 
 def is_rounded(value, stored, weir_type, zone):

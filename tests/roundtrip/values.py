@@ -1,6 +1,6 @@
 """Values as they are meant, whatever system holds them.
 
-NULL, Booleans, numbers, strings, bytes and arrays are Python's own types, a ROW or MAP is a dict, and a DOUBLE is a float.
+NULL, Booleans, numbers, strings, bytes, UUIDs and arrays are Python's own types, a ROW or MAP is a dict, and a DOUBLE is a float.
 Times are counts, because Python's types hold neither nanoseconds nor all years.
 """
 

@@ -5,6 +5,7 @@ import math
 import sys
 from dataclasses import dataclass
 from decimal import Decimal
+from uuid import UUID
 
 import pyarrow as pa
 
@@ -109,13 +110,14 @@ SCALARS = [
     CHAR,
     WeirType("BYTES", pa.binary(), [b"data", b"", b"\x00", b"\x05", b"a", b"a\x00", b"a ", b"a\nb", b"\xff\xfe", bytes(range(16)), bytes(range(256))]),
     WeirType("BINARY(16)", pa.binary(), [bytes(range(16)), bytes(16), b"\xff" * 16]),
+    WeirType("UUID", pa.uuid(), [UUID("a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11"), UUID(int=0), UUID(int=2**128 - 1), UUID(bytes=bytes(range(16)))]),
     WeirType("DATE", pa.date32(), [moment(text) for text in DAYS]),
     WeirType("TIME(0)", pa.time32("ms"), [moment(text) for text in ["18:40:01", "00:00:00", "23:59:59"]]),
     WeirType("TIME(3)", pa.time32("ms"), [moment(text) for text in ["18:40:01", "00:00:00", "18:40:01.001", "18:40:01.5", "23:59:59.999"]]),
     *[timestamp(precision, kind) for kind in (Local, Instant) for precision in (0, 3, 6, 9)],
     WeirType("INTERVAL DAY TO SECOND(3)", pa.duration("ms"), [Duration(millis * NANOS["ms"]) for millis in [90_000, 0, 1, -1500, 99 * 86_400_000]]),
 ]
-ELEMENTS = ["BOOLEAN", "INT", "BIGINT", "DOUBLE", "DECIMAL(10, 2)", "STRING", "BYTES", "DATE", "TIMESTAMP(6)", "TIMESTAMP_LTZ(6)"]
+ELEMENTS = ["BOOLEAN", "INT", "BIGINT", "DOUBLE", "DECIMAL(10, 2)", "STRING", "BYTES", "UUID", "DATE", "TIMESTAMP(6)", "TIMESTAMP_LTZ(6)"]
 TYPES = [
     *SCALARS,
     *[array(scalar) for scalar in SCALARS if scalar.sql in ELEMENTS],
@@ -155,6 +157,8 @@ def storage(value, arrow_type):
             return [storage(element, arrow_type.value_type) for element in value]
         case Float32():
             return value.value
+        case UUID():
+            return value.bytes
         case Date():
             return value.days
         case Time() | Local() | Instant() | Duration():
@@ -167,6 +171,8 @@ def meaning(stored, arrow_type):
         return None
     if arrow_type == pa.json_():
         return json.loads(stored, parse_float=Decimal)
+    if arrow_type == pa.uuid():
+        return UUID(bytes=stored)
     if pa.types.is_map(arrow_type):
         return dict(stored)
     if pa.types.is_list(arrow_type) or pa.types.is_large_list(arrow_type):

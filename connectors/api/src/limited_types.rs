@@ -118,4 +118,30 @@ mod tests {
             assert!(error.unwrap().contains(expected));
         }
     }
+
+    #[test]
+    fn a_uuid_needs_a_format_or_connector_that_has_it() {
+        let nested = DataType::new_list(LogicalType::Uuid.to_arrow(), true);
+        let schema = Schema::new(vec![Field::new("ids", nested, true)]);
+        let checked = |format: Option<&str>| {
+            let options = format.map(|format| ("format".to_owned(), format.to_owned()));
+            check(
+                "dynamodb",
+                None,
+                &options.into_iter().collect(),
+                &schema,
+                &[],
+            )
+        };
+        checked(Some("avro")).unwrap();
+        for (format, subject) in [
+            (None, "connector 'dynamodb'"),
+            (Some("protobuf"), "format 'protobuf'"),
+        ] {
+            let expected = format!(
+                "{subject} does not support the type UUID of column 'ids'; declare it as STRING and convert it with CAST"
+            );
+            assert!(checked(format).unwrap_err().to_string().contains(&expected));
+        }
+    }
 }

@@ -58,6 +58,14 @@ fn edges() -> Vec<(LogicalType, &'static str)> {
             Date,
             r#"["0001-01-01", "1582-10-10", "9999-12-31", "+10000-01-01", "-0001-12-31"]"#,
         ),
+        (
+            Uuid,
+            r#"["00000000-0000-0000-0000-000000000000", "FFFFFFFF-FFFF-FFFF-FFFF-FFFFFFFFFFFF", "{a0eebc999c0b4ef8bb6d6bb9bd380a11}"]"#,
+        ),
+        (
+            array(Uuid),
+            r#"[[], [null, "a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11"]]"#,
+        ),
         (Time(3), r#"["00:00:00", "23:59:59.999"]"#),
         (
             Timestamp(3),

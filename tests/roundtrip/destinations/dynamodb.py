@@ -82,7 +82,7 @@ class DynamoTable(Table):
 
 
 class DynamoDb(Destination):
-    unsupported = ("VARIANT",)
+    unsupported = ("UUID", "ARRAY<UUID>", "VARIANT")
 
     def __init__(self, servers):
         self.port = servers.start("dynamodb", "DYNAMODB_PORT", DYNAMODB_IN_MEMORY="1")

@@ -18,6 +18,7 @@ AVRO_UNITS = {"millis": NANOS["ms"], "micros": NANOS["us"], "nanos": NANOS["ns"]
 AVRO_SCALARS = {
     **{pa.int8(): "int", pa.int16(): "int", pa.int32(): "int", pa.int64(): "long", pa.float32(): "float", pa.float64(): "double"},
     **{pa.bool_(): "boolean", pa.string(): "string", pa.binary(): "bytes"},
+    pa.uuid(): {"type": "string", "logicalType": "uuid"},
     pa.date32(): {"type": "int", "logicalType": "date"},
     pa.time32("ms"): {"type": "int", "logicalType": "time-millis"},
 }

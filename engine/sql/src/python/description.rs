@@ -107,6 +107,9 @@ fn parse_type(role: &str, text: &str) -> Result<LogicalType> {
     let invalid = |reason: &str| SqlError::new(format!("invalid {role} type '{text}': {reason}"));
     match parse_type_text(text).map(|field| field.logical_type) {
         Ok(LogicalType::Null) => Err(invalid("NULL is not a column type")),
+        Ok(of) if of.contains(&LogicalType::Uuid) => Err(invalid(
+            "functions do not support UUID; use STRING, and CAST it in the query",
+        )),
         Ok(logical_type) => Ok(logical_type),
         Err(error) => Err(invalid(&error.message)),
     }

@@ -153,6 +153,8 @@ def _sql_type(type_: pa.DataType) -> tuple[str, pa.DataType]:
         return "BYTES", pa.binary()
     if getattr(type_, "extension_name", None) == "arrow.json":
         return "VARIANT", pa.string()
+    if getattr(type_, "extension_name", None) == "arrow.uuid":
+        return "UUID", pa.binary(16)
     if isinstance(type_, pa.BaseExtensionType) or type_ not in _TYPES:
         raise TypeError(f"{type_} has no SQL type")
     return _TYPES[type_]

@@ -1,6 +1,7 @@
 """Registered tables."""
 
 import datetime as dt
+import uuid
 from decimal import Decimal
 
 import numpy as np
@@ -22,6 +23,7 @@ COLUMNS = {
     "s": (pa.large_string(), "ü"),
     "category": (pa.dictionary(pa.int8(), pa.string()), "x"),
     "b": (pa.binary(2), b"\x00\x01"),
+    "id": (pa.uuid(), uuid.UUID("a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11")),
     "day": (pa.date32(), dt.date(1900, 1, 1)),
     "time": (pa.time64("us"), dt.time(1, 2, 3, 4000)),
     "local": (pa.timestamp("s"), dt.datetime(2024, 1, 1)),

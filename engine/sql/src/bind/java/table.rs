@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use weir_connectors_api::{
     Accepts, INSTALLABLE_CONNECTORS, SinkDescription, SourceDescription, check_jar_options,
 };
+use weir_dataflow::types::LogicalType;
 use weir_proto::v1;
 use weir_proto::v1::jar_table_description::Changes;
 use weir_proto::v1::java_answer::Result as Outcome;
@@ -180,6 +181,7 @@ fn question(context: &PlanContext<'_>, table: &Table, path: &Path) -> v1::JarTab
 
 fn describe(context: &PlanContext<'_>, table: &Table, question: v1::JarTable) -> Result<v1::Jar> {
     let name = connector(table)?;
+    refuse_uuids(table, &question.columns)?;
     check_jar_options(&question, context.local_paths)
         .map_err(|error| invalid_table(table, error))?;
     let is_installed = INSTALLABLE_CONNECTORS.contains(&name) && !names_jar_of(context, name);
@@ -198,6 +200,26 @@ fn describe(context: &PlanContext<'_>, table: &Table, question: v1::JarTable) ->
             "the JVM's answer has no valid description of it",
         )),
     }
+}
+
+/// The hosted releases of Flink do not have the type.
+fn refuse_uuids(table: &Table, stored: &[String]) -> Result<()> {
+    for column in table
+        .columns
+        .iter()
+        .filter(|column| stored.contains(&column.name))
+    {
+        if let ColumnKind::Physical(field) | ColumnKind::Metadata { field, .. } = &column.kind
+            && field.logical_type.contains(&LogicalType::Uuid)
+        {
+            let reason = format!(
+                "a connector from a jar does not support the type UUID of column '{}'; declare it as STRING and convert it with CAST",
+                column.name
+            );
+            return Err(invalid_table(table, reason));
+        }
+    }
+    Ok(())
 }
 
 fn is_complete(description: &v1::JarTableDescription) -> bool {

@@ -209,6 +209,11 @@ pub(super) fn cast_argument(
     let coercer = &context.coercer;
     let value = coercer.expr(value.clone(), schema).map_err(SqlError::of)?;
     let given = type_of(&value, schema)?.logical_type;
+    if given.contains(&LogicalType::Uuid) {
+        let label = callee.function.label();
+        let error = SqlError::refusing(format!("{label} cannot take an argument of type UUID"));
+        return Err(callee.locate(error.hint("CAST it to STRING")));
+    }
     let wanted = match callee.function.arguments.get(at) {
         Some(Some(declared)) => declared.clone(),
         // A column needs a type, even if it holds only NULL.
