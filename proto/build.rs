@@ -20,6 +20,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .bytes(".weir.v1.BatchData")
         .bytes(".weir.v1.OperatorState")
         .bytes(".weir.v1.InFlight")
+        .bytes(".weir.v1.Audit")
         .bytes(".weir.v1.SourcePositions")
         .bytes(".weir.v1.PendingOutput")
         .boxed(".weir.v1.JobGraph.replay")

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use weir_common::ids::CheckpointId;
 pub use weir_proto::v1::{BarrierRole, Waves};
 
@@ -46,6 +47,10 @@ pub struct Barrier {
     pub overtakes_from_ms: Option<i64>,
     /// Its part in a handover to the next attempt, if it has one.
     pub role: BarrierRole,
+    /// All sources before it had read their backlog, or had ended. Until then, it is an arbitrary cut through their rows.
+    pub is_caught_up: bool,
+    /// If it is an [audit](weir_proto::v1::Audit), and no snapshot: the findings of the previous one.
+    pub audit: Option<Arc<[Bytes]>>,
 }
 
 impl Barrier {
@@ -58,6 +63,8 @@ impl Barrier {
         drain: false,
         overtakes_from_ms: None,
         role: BarrierRole::Handover,
+        is_caught_up: false,
+        audit: None,
     };
 
     /// It does not wait in line any more.

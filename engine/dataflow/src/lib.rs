@@ -12,6 +12,7 @@ pub mod element;
 pub mod error;
 pub mod external;
 pub mod guard;
+pub mod held;
 pub mod key;
 pub mod lookup;
 pub mod memory;

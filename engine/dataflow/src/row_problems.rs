@@ -20,6 +20,7 @@ use weir_proto::v1;
 pub use weir_proto::v1::row_problem::Kind as ProblemKind;
 
 use crate::OperatorInfo;
+use crate::held::{HeldRows, Store};
 
 const RATE_WINDOW: Duration = Duration::from_secs(10);
 /// A problem's example is renewed at most this often.
@@ -114,6 +115,9 @@ pub struct RowProblems {
     warnings: Arc<Mutex<BTreeMap<Arc<str>, v1::ConnectorWarning>>>,
     /// The key is the UID of the sink's operator.
     sink_progress: Arc<Mutex<BTreeMap<String, String>>>,
+    /// The held rows of all operators, by their UIDs.
+    stores: Arc<Mutex<BTreeMap<String, Arc<Mutex<Store>>>>>,
+    held: Option<HeldRows>,
 }
 
 /// Keeps the examples out of logs.
@@ -126,7 +130,7 @@ impl std::fmt::Debug for RowProblems {
 }
 
 impl RowProblems {
-    /// Shares only the counts with `self`. The letters of a failed attempt must not reach the next one.
+    /// Shares only the counts with `self`. The letters and held rows of a failed attempt must not reach the next one.
     #[must_use]
     pub fn for_attempt(self) -> Self {
         Self {
@@ -138,6 +142,26 @@ impl RowProblems {
     }
 
     /// The handle of one operator.
+    #[must_use]
+    pub fn of_operator(self, operator: &v1::Operator) -> Self {
+        let store = || Arc::clone(self.stores.lock().entry(operator.uid.clone()).or_default());
+        let held = HeldRows::of(operator, store);
+        Self { held, ..self }.with_dead_letters(operator.dead_letters())
+    }
+
+    /// `Some` if the operator holds failing rows.
+    pub fn held(&self) -> Option<&HeldRows> {
+        self.held.as_ref()
+    }
+
+    /// The highest demand among the operators.
+    pub fn audit_demand(&self) -> v1::AuditDemand {
+        let stores = self.stores.lock();
+        let demands = stores.values().map(|store| store.lock().demand());
+        demands.max().unwrap_or_default()
+    }
+
+    /// A handle that holds no rows.
     #[must_use]
     pub fn with_dead_letters(self, dead_letters: v1::DeadLetters) -> Self {
         Self {

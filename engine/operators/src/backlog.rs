@@ -5,12 +5,8 @@
 
 use std::collections::VecDeque;
 
-use weir_common::ids::CheckpointId;
 use weir_common::limits::BATCH_BYTES;
-use weir_dataflow::{
-    Batch, Context, Error, KeyedState, OpenContext, Operator, OperatorStates, Output, Result,
-    SnapshotPart,
-};
+use weir_dataflow::{Batch, Context, Error, KeyedState, OpenContext, Operator, Output, Result};
 
 use crate::page::Page;
 
@@ -34,10 +30,6 @@ pub(crate) trait Producer: Send + Sized {
 
     fn watermark(&mut self, watermark_ms: i64) -> Result<i64> {
         Ok(watermark_ms)
-    }
-
-    fn snapshot(&self) -> OperatorStates {
-        OperatorStates::default()
     }
 }
 
@@ -163,13 +155,6 @@ impl<P: Producer> Operator for Stateless<P> {
 
     fn idle(&mut self, context: &mut Context<'_>) -> Result<()> {
         self.opened()?.emit_all(context.out)
-    }
-
-    fn snapshot(&mut self, _: CheckpointId, _: &mut Context<'_>) -> Result<SnapshotPart> {
-        Ok(SnapshotPart {
-            states: self.opened()?.producer.snapshot(),
-            deferred: None,
-        })
     }
 
     fn can_sleep(&self) -> bool {

@@ -5,17 +5,26 @@ use std::sync::Arc;
 use arrow::array::BooleanArray;
 use arrow::datatypes::{Schema, SchemaRef};
 use datafusion_physical_expr::PhysicalExpr;
-use weir_dataflow::{Batch, Error, OpenContext, OperatorInfo, OperatorStates, Output, Result};
-use weir_expr::eval::{Projector, Selection, evaluate_predicate, with_fitting_rows};
+use datafusion_physical_expr::expressions::Column;
+use datafusion_physical_expr::utils::collect_columns;
+use weir_dataflow::held::HeldRows;
+use weir_dataflow::row_problems::Bisected;
+use weir_dataflow::schema::rows_of;
+use weir_dataflow::{Batch, Error, OpenContext, OperatorInfo, Output, Result, RowKind};
+use weir_expr::ExprError;
+use weir_expr::eval::{
+    Projector, Selection, conform, evaluate, evaluate_predicate, with_fitting_rows,
+};
 use weir_proto::v1;
 
 use crate::backlog::{Backlog, Producer};
 use crate::defer;
 use crate::failed_rows::FailedRows;
+use crate::holding::{Change, Failing};
 use crate::input::schemas;
 use crate::page::Page;
+use crate::placeholders::placeholders;
 use crate::postponed::Postponing;
-use crate::withheld::Withheld;
 
 /// Longer lists of expressions are cut off in messages.
 const DESCRIBED_CHARS: usize = 200;
@@ -27,8 +36,15 @@ pub(crate) struct Calc {
     failed: FailedRows,
     /// What CURRENT_WATERMARK returns. A source sets that itself.
     watermark_ms: Option<i64>,
-    withheld: Option<Withheld>,
+    /// See [`v1::Calc::provisional`].
+    is_provisional: Option<Arc<dyn PhysicalExpr>>,
+    /// Empty if the columns pass as they are.
+    columns: Vec<Arc<dyn PhysicalExpr>>,
+    output: SchemaRef,
 }
+
+/// The result for some rows, if any pass the filter.
+type Part = Result<Option<Batch>>;
 
 /// What is done with a batch.
 enum Step {
@@ -61,12 +77,14 @@ impl Calc {
         let computed = exprs.iter().filter(|expr| !expr.children().is_empty());
         let computed: Vec<String> = computed.map(ToString::to_string).collect();
         let description = computed.join(", ").chars().take(DESCRIBED_CHARS).collect();
+        let columns = exprs.clone();
+        let schema = Arc::clone(&output);
         let step = match (filter, exprs.is_empty()) {
             (filter, _) if !spec.postponed.is_empty() => {
-                Step::Postponing(filter, Postponing::new(&exprs, &spec.postponed, output)?)
+                Step::Postponing(filter, Postponing::new(&exprs, &spec.postponed, schema)?)
             }
-            (Some(filter), false) => Step::Both(Selection::new(filter, exprs, output)?),
-            (None, false) => Step::Select(Projector::new(exprs, output)?),
+            (Some(filter), false) => Step::Both(Selection::new(filter, exprs, schema)?),
+            (None, false) => Step::Select(Projector::new(exprs, schema)?),
             (Some(filter), true) => Step::Where(filter),
             (None, true) => Step::Nothing,
         };
@@ -75,7 +93,9 @@ impl Calc {
             description,
             failed: FailedRows::new(info),
             watermark_ms: None,
-            withheld: None,
+            is_provisional: decode_optional(spec.provisional.as_ref(), input)?,
+            columns,
+            output,
         })
     }
 
@@ -86,7 +106,7 @@ impl Calc {
     }
 
     /// The outer error is that of an expression, after which fewer rows may be tried.
-    fn apply(&self, batch: &Batch) -> weir_expr::Result<Result<Option<Batch>>> {
+    fn apply(&self, batch: &Batch) -> weir_expr::Result<Part> {
         let filtered = |filter: &Arc<dyn PhysicalExpr>| {
             evaluate_predicate(filter.as_ref(), batch.data()).map(|mask| keep(batch.clone(), &mask))
         };
@@ -116,6 +136,79 @@ impl Calc {
             Step::Nothing => Ok(Some(batch.clone())),
         })
     }
+
+    /// As [`Self::apply`], without the rows that fail.
+    fn apply_tolerantly(&self, batch: &Batch) -> weir_expr::Result<Part> {
+        let Some(held) = self.failed.held() else {
+            return self
+                .failed
+                .isolate_joined(batch, |rows| self.apply(rows), join);
+        };
+        let found = self.failed.split_changes(batch.num_rows(), |rows| {
+            Ok((
+                rows.start,
+                self.apply(&batch.slice(rows.start, rows.len()))?,
+            ))
+        })?;
+        Ok(self.hold(held, batch, found))
+    }
+
+    /// `found` has each part with the index of its first row.
+    fn hold(
+        &self,
+        held: &HeldRows,
+        batch: &Batch,
+        found: Bisected<(usize, Part), ExprError>,
+    ) -> Part {
+        let failing = Failing::new(batch.data(), &found.failures);
+        let mut parts = found.results;
+        if let Some(key) = held.upsert_key() {
+            for row in failing.hold_by_key(held, key, batch)? {
+                parts.push((row, self.deletion(&batch.slice(row, 1), key)));
+            }
+            parts.sort_by_key(|(start, _)| *start);
+        } else if !failing.errors.is_empty() {
+            let test = self.is_provisional.as_deref();
+            let provisional = test.map(|test| evaluate_predicate(test, batch.data()));
+            let provisional = provisional.transpose()?;
+            failing.hold_by_row(held, |row| Change {
+                is_provisional: provisional.as_ref().is_some_and(|mask| mask.value(row)),
+                ..Change::of(batch.kind(row))
+            })?;
+        }
+        join(parts.into_iter().map(|(_, part)| part).collect())
+    }
+
+    /// Deletes the key of a failing row. Nothing was emitted for a key that makes a column fail by itself.
+    fn deletion(&self, row: &Batch, key: &[u32]) -> Part {
+        let mut columns = Vec::with_capacity(self.columns.len());
+        for (expr, field) in self.columns.iter().zip(self.output.fields()) {
+            let value = evaluate(expr.as_ref(), row.data()).and_then(|value| conform(value, field));
+            let is_in_key = |column: &Column| key.contains(&(column.index() as u32));
+            columns.push(match value {
+                Ok(value) => value,
+                Err(_) if collect_columns(expr).iter().all(is_in_key) => return Ok(None),
+                Err(_) => placeholders(field.data_type(), field.is_nullable(), 1)?,
+            });
+        }
+        let rows = if columns.is_empty() {
+            row.data().clone()
+        } else {
+            rows_of(&self.output, columns, 1)?
+        };
+        Batch::with_kinds(rows, vec![RowKind::Delete]).map(Some)
+    }
+}
+
+fn join(mut parts: Vec<Part>) -> Part {
+    if parts.len() == 1 {
+        return parts.remove(0);
+    }
+    let parts = parts.into_iter().filter_map(Result::transpose);
+    let parts: Vec<Batch> = parts.collect::<Result<_>>()?;
+    (!parts.is_empty())
+        .then(|| Batch::concat(&parts))
+        .transpose()
 }
 
 impl Producer for Calc {
@@ -125,21 +218,14 @@ impl Producer for Calc {
     /// An empty projection passes the columns as they are.
     fn open(spec: &Self::Spec, context: &OpenContext) -> Result<Self> {
         let [input] = schemas(context)?;
-        let withheld = |condition| Withheld::new(decode(condition, input)?, &context.restored);
         let output = Arc::clone(&context.output_schema);
         Ok(Self {
             watermark_ms: Some(i64::MIN),
-            withheld: spec.provisional.as_ref().map(withheld).transpose()?,
             ..Self::new(spec, input, output, &context.info)?
         })
     }
 
-    fn input(&mut self, mut batch: Batch, _: i64) -> Result<Slices> {
-        if let Some(mut withheld) = self.withheld.take() {
-            self.set_watermark();
-            batch = withheld.admit(batch, |rows| self.apply(&rows).map(drop))?;
-            self.withheld = Some(withheld);
-        }
+    fn input(&mut self, batch: Batch, _: i64) -> Result<Slices> {
         Ok(Slices {
             start: 0,
             rows: batch.num_rows(),
@@ -152,21 +238,10 @@ impl Producer for Calc {
         self.set_watermark();
         let Slices { batch, start, rows } = input;
         *rows = (*rows).min(batch.num_rows() - *start);
-        let join = |parts: Vec<Result<Option<Batch>>>| {
-            let parts = parts.into_iter().filter_map(Result::transpose);
-            let parts: Vec<Batch> = parts.collect::<Result<_>>()?;
-            (!parts.is_empty())
-                .then(|| Batch::concat(&parts))
-                .transpose()
-        };
-        let apply = |rows: &Batch| {
-            self.failed
-                .isolate_joined(rows, |rows| self.apply(rows), join)
-        };
         let part = with_fitting_rows(rows, |rows| match rows {
             0 => Ok(Ok(None)),
-            _ if rows == batch.num_rows() => apply(batch),
-            _ => apply(&batch.slice(*start, rows)),
+            _ if rows == batch.num_rows() => self.apply_tolerantly(batch),
+            _ => self.apply_tolerantly(&batch.slice(*start, rows)),
         })??;
         *start += *rows;
         Ok((part, *start == batch.num_rows()))
@@ -177,15 +252,8 @@ impl Producer for Calc {
     }
 
     fn watermark(&mut self, watermark_ms: i64) -> Result<i64> {
-        if let (Some(withheld), i64::MAX) = (&self.withheld, watermark_ms) {
-            withheld.finish()?;
-        }
         self.watermark_ms = Some(watermark_ms);
         Ok(watermark_ms)
-    }
-
-    fn snapshot(&self) -> OperatorStates {
-        self.withheld.as_ref().map_or_default(Withheld::states)
     }
 }
 

@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
-use arrow::array::{ArrayData, ArrayRef, StringArray, make_array};
+use arrow::array::ArrayRef;
 use arrow::compute::{CastOptions, cast_with_options};
 use arrow::datatypes::{DataType, Schema, SchemaRef};
 use weir_dataflow::schema::{decode_schema, rows_of};
-use weir_dataflow::{Batch, Context, Error, KeyedState, OpenContext, Operator, Result, variant};
+use weir_dataflow::{Batch, Context, Error, KeyedState, OpenContext, Operator, Result};
 use weir_proto::v1;
 
+use crate::placeholders::placeholders;
 use crate::sink_constraints::Constraints;
 
 /// See [`v1::Conform`].
@@ -65,11 +66,7 @@ impl Operator for Conform {
 
 fn values(column: &v1::conform::Column, wanted: &DataType, batch: &Batch) -> Result<ArrayRef> {
     let Some(index) = column.input else {
-        let nulls = ArrayData::new_null(wanted, batch.num_rows());
-        if column.not_null {
-            return without_nulls(nulls).map(make_array);
-        }
-        return Ok(make_array(nulls));
+        return placeholders(wanted, !column.not_null, batch.num_rows());
     };
     let input = batch.data().columns().get(index as usize);
     let input = input.ok_or_else(|| Error::Config(format!("the input has no column {index}")))?;
@@ -78,19 +75,6 @@ fn values(column: &v1::conform::Column, wanted: &DataType, batch: &Batch) -> Res
         ..CastOptions::default()
     };
     Ok(cast_with_options(input, wanted, &options)?)
-}
-
-/// Exposes the zeros and empty values behind the NULLs.
-fn without_nulls(data: ArrayData) -> Result<ArrayData> {
-    if variant::is_variant(data.data_type()) {
-        // An empty text is not JSON.
-        let objects = StringArray::from(vec!["{}"; data.len()]);
-        return Ok(variant::from_canonical(Arc::new(objects))?.to_data());
-    }
-    let children = data.child_data().iter().cloned().map(without_nulls);
-    let children = children.collect::<Result<_>>()?;
-    let builder = data.into_builder().nulls(None);
-    Ok(builder.child_data(children).build()?)
 }
 
 #[cfg(test)]

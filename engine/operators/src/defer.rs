@@ -65,7 +65,7 @@ fn rewrite(
         }
         Some(Kind::Calc(first)) => {
             let input = decode_schema(input)?;
-            let Some(mut deferred) = split(&first.projection, &input, &output, &BTreeSet::new())?
+            let Some(mut deferred) = split(&first.projection, &input, &output, &upsert_key(upper))?
             else {
                 return Ok(None);
             };
@@ -95,6 +95,13 @@ fn rewrite(
     (lower.kind, lower.output_schema) = (Some(kind), encode_schema(&schema));
     upper.kind = Some(Kind::Calc(calc));
     Ok(Some((lower, upper)))
+}
+
+/// The input columns by which an operator finds the rows that it holds.
+fn upsert_key(operator: &v1::Operator) -> BTreeSet<usize> {
+    let keys = operator.holding.iter().flat_map(|it| &it.upsert_key);
+    let columns = keys.flat_map(|key| &key.columns);
+    columns.map(|column| *column as usize).collect()
 }
 
 /// A projection in two steps.

@@ -1,4 +1,4 @@
-//! Finds the rows on which an expression fails, and sends them to the dead-letter table.
+//! Finds the rows on which an expression fails, and holds them or sends them to the dead-letter table.
 
 use std::ops::Range;
 
@@ -6,28 +6,44 @@ use arrow::array::{BooleanArray, BooleanBufferBuilder, RecordBatch};
 use arrow::compute::filter_record_batch;
 use datafusion_physical_expr::PhysicalExpr;
 use weir_common::metric_names::FAILED_RECORDS;
+use weir_dataflow::held::HeldRows;
 use weir_dataflow::row_problems::{Bisected, ProblemKind, Reporter, bisect};
 use weir_dataflow::{Batch, Error, OperatorInfo, Result};
 use weir_expr::ExprError;
 use weir_expr::eval::evaluate_predicate;
 
 use crate::accumulator::Overflows;
+use crate::holding::{Change, Failing};
 
 const UPDATES: &str =
     "The dead-letter table does not apply, because the operator's input has updates";
 
 /// The default lets every error through.
 #[derive(Default)]
-pub struct FailedRows(Reporter);
+pub struct FailedRows {
+    reporter: Reporter,
+    held: Option<HeldRows>,
+}
 
 impl FailedRows {
     pub fn new(info: &OperatorInfo) -> Self {
         let kind = ProblemKind::Failed;
-        if info.row_problems.diverts_errors() {
-            Self(Reporter::with_metric(info, kind, FAILED_RECORDS))
+        let held = info.row_problems.held();
+        let reporter = if info.row_problems.diverts_errors() || held.is_some_and(HeldRows::diverts)
+        {
+            Reporter::with_metric(info, kind, FAILED_RECORDS)
         } else {
-            Self(Reporter::new(info, kind, None))
+            Reporter::new(info, kind, None)
+        };
+        Self {
+            reporter,
+            held: held.cloned(),
         }
+    }
+
+    /// `Some` if the operator's rows or results can be retracted.
+    pub fn held(&self) -> Option<&HeldRows> {
+        self.held.as_ref()
     }
 
     /// Evaluates all `rows`, and after an error their halves, down to single rows. Returns the successful results in order.
@@ -62,23 +78,55 @@ impl FailedRows {
         rows: usize,
         evaluate: impl Fn(Range<usize>) -> weir_expr::Result<T>,
     ) -> weir_expr::Result<Bisected<T, ExprError>> {
+        self.split_if(self.diverts_errors(), rows, evaluate)
+    }
+
+    /// As [`Self::split`], for rows that may be retracted. The caller [sets the failures aside](Self::set_aside).
+    pub fn split_changes<T>(
+        &self,
+        rows: usize,
+        evaluate: impl Fn(Range<usize>) -> weir_expr::Result<T>,
+    ) -> weir_expr::Result<Bisected<T, ExprError>> {
+        self.split_if(self.held.is_some() || self.diverts_errors(), rows, evaluate)
+    }
+
+    fn split_if<T>(
+        &self,
+        tolerates: bool,
+        rows: usize,
+        evaluate: impl Fn(Range<usize>) -> weir_expr::Result<T>,
+    ) -> weir_expr::Result<Bisected<T, ExprError>> {
         let blames_row = |error: &ExprError, attempted: usize| {
             let is_too_large = attempted == 1 && matches!(error, ExprError::TooLarge(_));
-            self.0.diverts_errors() && (is_too_large || matches!(error, ExprError::Evaluate(_)))
+            tolerates && (is_too_large || matches!(error, ExprError::Evaluate(_)))
         };
         bisect(rows, evaluate, blames_row).map_err(|error| self.explained(error))
     }
 
+    /// Holds or cancels the failing rows. If the operator holds none, they are reported.
+    pub fn set_aside(
+        &self,
+        rows: &RecordBatch,
+        failures: &[(usize, impl ToString)],
+        change: impl Fn(usize) -> Change,
+    ) -> Result<()> {
+        let Some(held) = &self.held else {
+            self.report(rows, failures);
+            return Ok(());
+        };
+        Failing::new(rows, failures).hold_by_row(held, change)
+    }
+
     /// `failures` has indexes of `rows`, and their errors.
     pub fn report(&self, rows: &RecordBatch, failures: &[(usize, impl ToString)]) {
-        self.0.report_failures(rows, "", failures);
+        self.reporter.report_failures(rows, "", failures);
     }
 
     /// Fails if an aggregate has overflowed, unless there is a dead-letter table for that.
     pub fn permit(&self, overflows: &Overflows) -> Result<()> {
         match overflows.values().next() {
-            Some(error) if !self.diverts_errors() => {
-                let note = if self.0.has_dead_letter_table() {
+            Some(error) if !self.diverts_final_rows() => {
+                let note = if self.reporter.has_dead_letter_table() {
                     ". The dead-letter table does not apply to updating input, or to a result that an \
                      outer join or a subquery would replace with NULL"
                 } else {
@@ -115,36 +163,66 @@ impl FailedRows {
     }
 
     pub fn diverts_errors(&self) -> bool {
-        self.0.diverts_errors()
+        self.reporter.diverts_errors()
+    }
+
+    /// Whether a failing row that nothing can retract is a dead letter, such as the result of a window over updating input.
+    pub fn diverts_final_rows(&self) -> bool {
+        self.diverts_errors() || self.held.as_ref().is_some_and(HeldRows::diverts)
     }
 
     pub fn reporter(&self) -> &Reporter {
-        &self.0
+        &self.reporter
     }
 
     fn explained(&self, error: ExprError) -> ExprError {
-        if self.0.has_dead_letter_table() && !self.0.diverts_errors() {
+        if self.reporter.has_dead_letter_table() && !self.reporter.diverts_errors() {
             return error.with_note(UPDATES);
         }
         error
     }
 
-    /// A join condition does not hold for a pair on which it fails.
+    /// A join condition does not hold for a pair on which it fails. Nothing may retract these pairs.
     pub fn test(&self, condition: &dyn PhysicalExpr, pairs: &RecordBatch) -> Result<BooleanArray> {
-        if !self.0.diverts_errors() {
-            return evaluate_predicate(condition, pairs)
-                .map_err(|error| self.explained(error).into());
+        let (mask, failures) = self.test_if(self.diverts_final_rows(), condition, pairs)?;
+        self.report(pairs, &failures);
+        Ok(mask)
+    }
+
+    /// As [`Self::test`], for pairs that come and go.
+    pub fn test_changes(
+        &self,
+        condition: &dyn PhysicalExpr,
+        pairs: &RecordBatch,
+        change: impl Fn(usize) -> Change,
+    ) -> Result<BooleanArray> {
+        let tolerates = self.held.is_some() || self.diverts_errors();
+        let (mask, failures) = self.test_if(tolerates, condition, pairs)?;
+        self.set_aside(pairs, &failures, change)?;
+        Ok(mask)
+    }
+
+    fn test_if(
+        &self,
+        tolerates: bool,
+        condition: &dyn PhysicalExpr,
+        pairs: &RecordBatch,
+    ) -> Result<(BooleanArray, Vec<(usize, ExprError)>)> {
+        match evaluate_predicate(condition, pairs) {
+            Ok(mask) => return Ok((mask, Vec::new())),
+            Err(error) if !tolerates => return Err(self.explained(error).into()),
+            Err(_) => {}
         }
-        let parts = self.isolate(pairs, |range| {
+        let parts = self.split_if(true, pairs.num_rows(), |range| {
             let part = evaluate_predicate(condition, &pairs.slice(range.start, range.len()))?;
             Ok((range.start, part))
         })?;
         let mut mask = BooleanBufferBuilder::new(pairs.num_rows());
-        for (start, part) in parts {
+        for (start, part) in parts.results {
             mask.resize(start);
             mask.append_buffer(part.values());
         }
         mask.resize(pairs.num_rows());
-        Ok(mask.finish().into())
+        Ok((mask.finish().into(), parts.failures))
     }
 }

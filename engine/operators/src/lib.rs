@@ -13,12 +13,14 @@ mod failed_rows;
 mod halves;
 #[cfg(test)]
 mod held_output_tests;
+mod holding;
 mod input;
 mod key_changes;
 mod key_table;
 mod late;
 mod page;
 mod paging;
+mod placeholders;
 mod postponed;
 mod progress;
 mod state;
@@ -62,7 +64,6 @@ pub mod window_aggregate;
 pub mod window_assign;
 pub mod window_join;
 pub mod window_rank;
-mod withheld;
 
 use weir_dataflow::{Error, Operator, Result};
 pub use weir_expr::functions::set_query_time;

@@ -8,14 +8,17 @@ use arrow::array::{
 };
 use arrow::compute::{and, is_not_null, take};
 use arrow::datatypes::{Field, SchemaRef};
+use weir_dataflow::held::HeldRows;
 use weir_dataflow::nested::is_nested;
-use weir_dataflow::row_problems::{Occurrence, ProblemKind, Reporter};
+use weir_dataflow::row_problems::{Occurrence, ProblemKind, Reporter, bisect};
 use weir_dataflow::types::{LogicalField, LogicalType};
-use weir_dataflow::{Batch, Error, OperatorInfo, Result};
+use weir_dataflow::{Batch, Error, OperatorInfo, Result, RowKind};
 use weir_expr::eval::conform;
 use weir_proto::v1;
 use weir_proto::v1::sink::{LengthEnforcer, NestedEnforcer};
 
+use crate::holding::{Change, Failing};
+use crate::placeholders::placeholders;
 use crate::sink_nested::{Fault, Nested, limit};
 
 /// The rules of one sink.
@@ -27,6 +30,7 @@ pub(crate) struct Constraints {
     /// Rows with a NULL there are left out; else they fail the job.
     drops_null: bool,
     dropped: Reporter,
+    held: Option<HeldRows>,
     lengths: Vec<(usize, LogicalType)>,
     /// Values of another length fail the job; else they are cut and padded.
     length_fails: bool,
@@ -51,6 +55,7 @@ impl Constraints {
             not_null: spec.not_null.iter().map(|index| *index as usize).collect(),
             drops_null: spec.drop_null_rows,
             dropped: Reporter::default(),
+            held: None,
             lengths: types
                 .filter_map(|(index, field)| Some((index, LogicalType::from_field(field)?)))
                 .filter(|(_, logical_type)| enforced(logical_type))
@@ -65,8 +70,13 @@ impl Constraints {
 
     pub(crate) fn open(&mut self, info: &OperatorInfo) {
         self.dropped = Reporter::new(info, ProblemKind::Rejected, None);
+        self.held = info.row_problems.held().cloned();
         // Bisection repeats `enforce`, which must then report nothing itself.
-        self.drops_null &= !self.dropped.diverts_errors();
+        self.drops_null &= !self.diverts();
+    }
+
+    fn diverts(&self) -> bool {
+        self.dropped.diverts_errors() || self.held.as_ref().is_some_and(HeldRows::diverts)
     }
 
     /// The rows as they are written, under the table's names.
@@ -74,12 +84,67 @@ impl Constraints {
     /// # Errors
     /// A row breaks a rule that is not to be mended, and there is no dead-letter table.
     pub(crate) fn apply(&self, batch: Batch) -> Result<Batch> {
+        if let Some(held) = &self.held {
+            return self.apply_holding(&batch, held);
+        }
         if !self.dropped.diverts_errors() {
             return self.enforce(batch);
         }
         let reason = "a NOT NULL column is NULL, or a value has the wrong length";
         self.dropped
             .bisect_map(&batch, reason, |rows| self.enforce(rows.clone()))
+    }
+
+    fn apply_holding(&self, batch: &Batch, held: &HeldRows) -> Result<Batch> {
+        let found = bisect(
+            batch.num_rows(),
+            |rows| {
+                Ok((
+                    rows.start,
+                    self.enforce(batch.slice(rows.start, rows.len()))?,
+                ))
+            },
+            |error: &Error, _| matches!(error, Error::Data(_)),
+        )?;
+        let failing = Failing {
+            is_rejected: true,
+            ..Failing::new(batch.data(), &found.failures)
+        };
+        let mut parts = found.results;
+        if let Some(key) = held.upsert_key() {
+            for row in failing.hold_by_key(held, key, batch)? {
+                let deletion = self.deletion(batch.slice(row, 1).data(), key)?;
+                parts.extend(deletion.map(|deletion| (row, deletion)));
+            }
+            parts.sort_by_key(|(start, _)| *start);
+        } else {
+            failing.hold_by_row(held, |row| Change::of(batch.kind(row)))?;
+        }
+        if parts.is_empty() {
+            return self.enforce(batch.slice(0, 0));
+        }
+        Batch::concat(&Vec::from_iter(parts.into_iter().map(|(_, part)| part)))
+    }
+
+    /// Deletes the key of a failing row. `None` if the key itself breaks a rule, so that it was never written.
+    fn deletion(&self, row: &RecordBatch, key: &[u32]) -> Result<Option<Batch>> {
+        let mut columns = Vec::with_capacity(row.num_columns());
+        for (index, (value, field)) in row.columns().iter().zip(self.schema.fields()).enumerate() {
+            if !key.contains(&(index as u32)) {
+                columns.push(placeholders(field.data_type(), field.is_nullable(), 1)?);
+                continue;
+            }
+            let fitted = match self.lengths.iter().find(|(limited, _)| *limited == index) {
+                Some((_, logical_type)) => self.fitted(index, value, logical_type).ok(),
+                None => Some(Arc::clone(value)),
+            };
+            let Some(value) = fitted.and_then(|value| conform(value, field).ok()) else {
+                return Ok(None);
+            };
+            columns.push(value);
+        }
+        let rows = RecordBatch::try_new(Arc::clone(&self.schema), columns)?;
+        Batch::with_kinds(rows, vec![RowKind::Delete]).map(Some)
     }
 
     fn enforce(&self, batch: Batch) -> Result<Batch> {
@@ -164,7 +229,7 @@ impl Constraints {
     }
 
     fn null_error(&self, name: &str) -> Error {
-        let advice = if self.dropped.diverts_errors() {
+        let advice = if self.diverts() {
             ""
         } else {
             "; filter such rows with WHERE, or set 'table.exec.sink.not-null-enforcer' to DROP"

@@ -20,6 +20,7 @@ use weir_proto::v1;
 use crate::backlog::Producer;
 use crate::calc::decode_optional;
 use crate::failed_rows::FailedRows;
+use crate::holding::Change;
 use crate::page::Page;
 use crate::state::rows_of;
 
@@ -225,8 +226,11 @@ impl Unnest {
         let is_element: Vec<bool> = elements.places.iter().map(Option::is_some).collect();
         let is_element = BooleanArray::from(is_element);
         let all = self.assemble(input, elements)?;
-        let candidates = weir_expr::filter_rows(all.data(), &is_element)?;
-        let results = self.failed.test(condition.as_ref(), &candidates)?;
+        let candidates = all.filter(&is_element)?;
+        let change = |row| Change::of(candidates.kind(row));
+        let results = self
+            .failed
+            .test_changes(condition.as_ref(), candidates.data(), change)?;
         let mut results = results.iter();
         let kept = is_element.values().iter().map(|is_element| {
             if !is_element {

@@ -9,6 +9,7 @@ mod deletion_times;
 mod empty_results;
 mod encode;
 pub(crate) mod graph;
+mod holding;
 mod identity;
 mod join;
 mod lookup;
@@ -67,6 +68,7 @@ pub(crate) fn lower(
     lowering.settle_match_arguments();
     lowering.settle_window_ranks();
     lowering.nodes = width::settle(lowering.nodes)?;
+    lowering.settle_holding();
     if let Some(sink) = dead_letters {
         lowering.add_dead_letter_sink(sink);
     }
@@ -238,6 +240,7 @@ impl<'a> Lowering<'a> {
         };
         let mut node = self.chained(rel, Kind::Calc(calc), "Calc", meaning, &inputs);
         node.conditions = meaning::conditions(filter, &input.columns);
+        node.input_key = properties::input_key(input);
         if provisional.is_some() {
             (node.inputs, node.single) = (exchange(&inputs, 0, &[]), true);
         }

@@ -395,16 +395,23 @@ fn a_column_with_the_name_of_another_one_is_told() {
     }
 }
 
-/// The warnings about the dead-letter table for a query with one column.
-fn uncovered(query: &str) -> Vec<String> {
+/// The warnings about the dead-letter table for the view `q`, which has one column.
+fn letter_warnings(query: &str, from: &str) -> Vec<String> {
     let mut found = warnings(&format!(
         "CREATE TABLE letters (reason STRING) WITH ('connector' = 'print');
          CREATE TABLE results (v STRING) WITH ('connector' = 'print');
          SET 'table.exec.dead-letter-table' = 'letters';
-         INSERT INTO results SELECT CAST(v AS STRING) FROM ({query}) AS t (v)"
+         CREATE VIEW q AS SELECT CAST(v AS STRING) AS v FROM ({query}) AS t (v);
+         INSERT INTO results SELECT v FROM {from}"
     ));
     found.retain(|warning| warning.contains("dead-letter"));
     found
+}
+
+/// Failing rows are held, unless every change is a row of the result.
+fn uncovered(query: &str) -> Vec<String> {
+    assert_eq!(letter_warnings(query, "q"), [""; 0], "{query}");
+    letter_warnings(query, "TO_CHANGELOG(input => TABLE q)")
 }
 
 #[test]

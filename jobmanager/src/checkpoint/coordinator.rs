@@ -6,6 +6,7 @@
 //!
 //! A periodic checkpoint with the state of the newest stored one skips the manifest and the log. Its commit has nothing new to commit.
 
+mod audit;
 mod messages;
 pub mod progress;
 mod settings;
@@ -18,6 +19,7 @@ use weir_proto::v1;
 use weir_proto::v1::pending_checkpoint::Phase;
 
 use super::storage::totals;
+use audit::Audits;
 use itertools::Itertools;
 pub use messages::{Culprits, Event, Purpose, Request, Ticket};
 pub use settings::Settings;
@@ -67,6 +69,7 @@ pub struct Coordinator {
     pending: Option<Pending>,
     wanted: VecDeque<Purpose>,
     stored: Option<Stored>,
+    audits: Audits,
     /// When the next periodic one is due.
     due_ms: Option<i64>,
     min_interval_ms: i64,
@@ -168,6 +171,7 @@ impl Coordinator {
             Event::Tick => self.check_timeout(now_ms),
             Event::MinInterval(interval_ms) => self.min_interval_ms = interval_ms,
             Event::Wanted(purpose) => self.wanted.push_back(purpose),
+            Event::RowsHeld(demand) => self.want_audit(now_ms, demand),
             Event::Allocated(result) if is(0, Phase::Starting) => match result {
                 Ok(id) => self.allocated(now_ms, id),
                 Err(reason) => self.fail(now_ms, reason, Vec::new()),
@@ -245,6 +249,7 @@ impl Coordinator {
         pending.started_ms = now_ms;
         pending.phase = Phase::Snapshotting;
         let may_overtake = match pending.purpose {
+            Purpose::Audit => return self.out.push(self.audits.request(id)),
             Purpose::Periodic | Purpose::Relocate | Purpose::AfterSavepoint { .. } => true,
             Purpose::Rescale => self.settings.rescales_unaligned,
             Purpose::Final | Purpose::Savepoint { .. } | Purpose::Stop { .. } => false,
@@ -279,6 +284,12 @@ impl Coordinator {
             .into_values()
             .flatten()
             .collect();
+        if pending.purpose == Purpose::Audit {
+            self.audits.complete(operators);
+            self.audits.pause(pending.started_ms, now_ms);
+            self.pending = None;
+            return;
+        }
         pending.info = totals(&operators);
         let is_checkpoint = pending.purpose.kind() == v1::SnapshotKind::Checkpoint;
         if let Some(copies) = self.settings.copies_of_unchanged.filter(|_| is_checkpoint) {
@@ -397,6 +408,9 @@ impl Coordinator {
         let Some(pending) = self.pending.take() else {
             return;
         };
+        if pending.purpose == Purpose::Audit {
+            return self.give_up_audit(now_ms, &pending);
+        }
         self.urgent |= matches!(pending.purpose, Purpose::AfterSavepoint { .. });
         self.failed += 1;
         self.last_failure.clone_from(&reason);
@@ -439,6 +453,7 @@ impl Coordinator {
                 self.too_many_failures()
             }
             Purpose::Periodic => self.too_many_failures(),
+            Purpose::Audit => None,
         };
         let failures = self.failures_in_row.max(1);
         let culprits = Culprits { subtasks, failures };

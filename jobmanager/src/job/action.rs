@@ -72,6 +72,8 @@ pub enum Input {
         /// The source subtasks that are not in contact with their systems.
         cut_off: Vec<SubtaskId>,
     },
+    /// A heartbeat says that a subtask of the current attempt holds failing rows.
+    RowsHeld(v1::AuditDemand),
     /// These are gone.
     Lost(Vec<String>),
     /// What there is for the job has changed.

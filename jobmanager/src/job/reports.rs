@@ -27,6 +27,8 @@ impl Jobs {
                 let contact = activity.contact.as_ref();
                 contact.is_some_and(|contact| contact.outage.is_some())
             };
+            let activities = reports.clone().flat_map(|report| &report.activity);
+            let demand = activities.map(v1::SubtaskActivity::audit_demand).max();
             let cut_off = reports
                 .flat_map(|report| &report.activity)
                 .filter(has_outage)
@@ -38,6 +40,9 @@ impl Jobs {
                 cut_off: cut_off.collect(),
             };
             job.offer(attempt, heard);
+            if let Some(demand) = demand.filter(|demand| *demand != v1::AuditDemand::None) {
+                job.offer(attempt, Input::RowsHeld(demand));
+            }
         }
     }
 

@@ -60,16 +60,19 @@ pub(super) async fn carry_out(
                 drain,
                 unaligned_after_ms,
                 begins_journals: begins_journals && Capabilities::of(graph).live_rescale,
+                audit: None,
             };
-            let Err(error) = attempt.trigger(&trigger).await else {
-                return Ok(None);
+            Ok(send_trigger(attempt, &trigger).await)
+        }
+        Request::Audit { id, findings } => {
+            let trigger = v1::TriggerCheckpointRequest {
+                fence: Some(fence.clone()),
+                checkpoint_id: id,
+                timestamp_ms: jobs.env.clock.now_ms(),
+                audit: Some(v1::Audit { findings }),
+                ..Default::default()
             };
-            attempt.suspect(&error.unreached);
-            Ok(Some(Event::Declined {
-                id,
-                subtask: None,
-                reason: error.reason,
-            }))
+            Ok(send_trigger(attempt, &trigger).await)
         }
         Request::Publish {
             id,
@@ -150,6 +153,17 @@ pub(super) async fn carry_out(
         | Request::NotMoved(_)
         | Request::FailOver(..) => Ok(None),
     }
+}
+
+/// Returns an event only if a task manager has not taken the trigger.
+async fn send_trigger(attempt: &Attempt, trigger: &v1::TriggerCheckpointRequest) -> Option<Event> {
+    let error = attempt.trigger(trigger).await.err()?;
+    attempt.suspect(&error.unreached);
+    Some(Event::Declined {
+        id: trigger.checkpoint_id,
+        subtask: None,
+        reason: error.reason,
+    })
 }
 
 /// A new leader also aborts the last ID of its predecessor, which may have completed without a log entry.

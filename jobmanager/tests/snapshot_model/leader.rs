@@ -298,6 +298,7 @@ impl World {
                 self.check_released(&folder)?;
                 self.known.savepoints.push(folder);
             }
+            Request::Audit { .. } => panic!("no subtask of the model holds rows"),
             Request::FailOver(..) => self.fail_over(leader),
             Request::Unchanged(_) => unreachable!("the model requests each of its checkpoints"),
             Request::Answer(_, Err(_)) | Request::Settled(_) | Request::NotMoved(_) => {}

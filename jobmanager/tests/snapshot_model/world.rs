@@ -542,6 +542,7 @@ impl World {
             unaligned_after_ms: None,
             rescales_unaligned: false,
             copies_of_unchanged: None,
+            needs_audits: false,
         };
         let subtasks = (0..2)
             .map(crate::snapshot_model::leader::subtask_id)

@@ -49,6 +49,7 @@ impl<'a> Trial<'a> {
                 }
                 Action::EndInput => job.end_input().map_err(failed)?,
                 Action::Expect(tables) => {
+                    job.decide_held_rows().map_err(failed)?;
                     let mut differences = self.compare(&job, &mut sinks, tables)?;
                     if !differences.is_empty() {
                         differences.extend(job.dropped_rows());

@@ -9,6 +9,7 @@ use arrow::array::{ArrayRef, Int32Array};
 use arrow::datatypes::SchemaRef;
 use parking_lot::Mutex;
 use weir_common::clock::Clock;
+use weir_dataflow::held::lifecycle::Agreement;
 use weir_dataflow::row_problems::{ProblemKind, RowProblems};
 use weir_dataflow::schema::{decode_schema, rows_of};
 use weir_dataflow::testing::{Harness, open_context};
@@ -88,14 +89,15 @@ impl Job {
                     problems: job.problems.clone(),
                     schema: decode_schema(&edge.schema)?,
                 };
-                job.stages.push(Stage::new(work, Vec::new()));
+                job.stages.push(Stage::new(work, None, Vec::new()));
             }
             for operator in &vertex.chain {
                 let context = job.context(graph, operator, schemas)?;
                 schemas = vec![Arc::clone(&context.output_schema)];
+                let info = context.info.clone();
                 let work = job.open_operator(operator, context, functions)?;
                 let stage = job.stages.len();
-                job.stages.push(Stage::new(work, inputs));
+                job.stages.push(Stage::new(work, Some(info), inputs));
                 inputs = vec![after(stage)];
                 last_stages.insert(vertex.id, stage);
             }
@@ -118,7 +120,7 @@ impl Job {
         context.info.uid = operator.uid.as_str().into();
         context.info.name = operator.name.as_str().into();
         let problems = self.problems.clone();
-        context.info.row_problems = problems.with_dead_letters(operator.dead_letters());
+        context.info.row_problems = problems.of_operator(operator);
         context.job_options = Arc::new(graph.options.clone());
         context.clock = self.clock.clone();
         let thread = std::thread::current();
@@ -217,6 +219,14 @@ impl Job {
             }
         }
         self.settle().map(|()| has_watermark)
+    }
+
+    /// Reports the failing rows that the operators hold, as a checkpoint would.
+    pub fn decide_held_rows(&mut self) -> Result<()> {
+        for stage in &self.stages {
+            stage.decide(Agreement::Barrier)?;
+        }
+        self.settle()
     }
 
     pub fn end_input(&mut self) -> Result<()> {

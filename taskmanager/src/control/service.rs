@@ -166,6 +166,8 @@ impl TaskManagerControl for Node {
             target,
             stop_sources: request.stop_sources,
             drain: request.drain,
+            is_caught_up: false,
+            audit: request.audit.map(|audit| audit.findings.into()),
             role: if request.begins_journals {
                 BarrierRole::Journal
             } else {

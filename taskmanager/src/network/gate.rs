@@ -438,12 +438,14 @@ impl Gate {
             }
         }
         let overtakes_from_ms = barrier.overtakes_from_ms.filter(|from| *from <= now_ms);
+        let is_caught_up = barrier.is_caught_up;
         let alignment = self.alignment.get_or_insert(Alignment {
             barrier,
             arrived: 0,
             started_ms: now_ms,
             in_flight: None,
         });
+        alignment.barrier.is_caught_up &= is_caught_up;
         // One that was let go ahead by a subtask in front takes those with it that still wait here.
         if overtakes_from_ms.is_some() {
             alignment.barrier.overtakes_from_ms = overtakes_from_ms;

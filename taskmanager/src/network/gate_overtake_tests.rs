@@ -9,6 +9,8 @@ fn overtaking(id: u64, from_ms: i64) -> Element {
         target: SnapshotTarget::Checkpoint,
         stop_sources: false,
         drain: false,
+        is_caught_up: false,
+        audit: None,
         role: Default::default(),
         overtakes_from_ms: Some(from_ms),
     })

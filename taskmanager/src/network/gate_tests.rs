@@ -15,6 +15,8 @@ fn barrier(id: u64) -> Element {
         target: SnapshotTarget::Checkpoint,
         stop_sources: false,
         drain: false,
+        is_caught_up: false,
+        audit: None,
         role: Default::default(),
         overtakes_from_ms: None,
     })

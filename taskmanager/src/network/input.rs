@@ -295,6 +295,8 @@ mod tests {
                 target: SnapshotTarget::Checkpoint,
                 stop_sources: false,
                 drain: false,
+                is_caught_up: false,
+                audit: None,
                 role: Default::default(),
                 overtakes_from_ms: None,
             })

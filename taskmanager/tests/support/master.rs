@@ -284,6 +284,7 @@ impl Worker {
             savepoint_base: target.unwrap_or_default().to_owned(),
             stop_sources: stop,
             drain: false,
+            audit: None,
             begins_journals: false,
             unaligned_after_ms,
         };

@@ -308,6 +308,7 @@ impl Builder {
             }
             let conform = v1::Operator {
                 dead_letters: feeder.node.operator.dead_letters,
+                holding: feeder.node.operator.holding.clone(),
                 ..operator(uid, "Conform", conform(feeder, writer, key))
             };
             let source_vertex = self.replace_sink(feeder, ids, [conform]);
@@ -367,6 +368,7 @@ fn sink(writer: &Writer<'_>) -> v1::Operator {
         kind: Some(Kind::Sink(spec)),
         // No edge leads from a gate to the dead-letter table, so a row that the connector rejects fails the replay.
         dead_letters: v1::DeadLetters::Unspecified.into(),
+        holding: None,
         ..writer.node.operator.clone()
     }
 }
@@ -409,9 +411,15 @@ fn conform(from: &Writer<'_>, to: &Writer<'_>, key: Option<&[u32]>) -> Kind {
         }
     });
     let sink = from.node.spec;
+    let own = from.node.operator;
+    let diverts_errors = match own.dead_letters() {
+        v1::DeadLetters::Unspecified => false,
+        v1::DeadLetters::Dropped => own.holding.is_some(),
+        v1::DeadLetters::DroppedAndFailed => true,
+    };
     let changes_rows = sink.drop_null_rows
         || sink.length_enforcer() == v1::sink::LengthEnforcer::TrimPad
-        || from.node.operator.dead_letters() == v1::DeadLetters::DroppedAndFailed;
+        || diverts_errors;
     Kind::Conform(v1::Conform {
         constraints: changes_rows.then(|| v1::Sink {
             connector: String::new(),

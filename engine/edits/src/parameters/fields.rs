@@ -38,7 +38,7 @@ const FIELDS: &[(&str, Impact, &str)] = &[
     ("Edge", COMPARED, "source_vertex target_vertex target_input"),
     ("Edge", INTERNAL, "id partitioning key_columns schema append_only source_output dead_letters"),
     ("Operator", Operational, "name"),
-    ("Operator", INTERNAL, "uid lineage unfiltered_lineage every_change added_accumulators dead_letters properties hosted sink_gate conform"),
+    ("Operator", INTERNAL, "uid lineage unfiltered_lineage every_change added_accumulators dead_letters properties holding hosted sink_gate conform"),
     ("Operator", COMPARED, "output_schema source calc window_assign window_aggregate group_aggregate window_join sink join interval_join temporal_join lookup_join"),
     ("Operator", COMPARED, "multi_join unnest changelog_conversion over_aggregate deduplicate rank match_recognize window_rank sort changelog_normalize"),
     ("Operator", COMPARED, "python_calc python_correlate"),

@@ -1,9 +1,13 @@
 //! What a batch changed, as rows: for each group that it touched the old result against the new one.
 
+use std::collections::BTreeSet;
+
 use arrow::array::{Array, ArrayRef, BooleanArray, RecordBatch, UInt32Array, make_comparator};
 use arrow::compute::kernels::cmp::not_distinct;
 use arrow::compute::{SortOptions, and, interleave, take_arrays};
 use arrow::datatypes::SchemaRef;
+use weir_dataflow::held::{Failure, Identity};
+use weir_dataflow::key::KeyEncoder;
 use weir_dataflow::{Batch, Result, RowKind, nested};
 
 use crate::accumulator::Overflows;
@@ -32,14 +36,43 @@ pub struct Emission {
 }
 
 impl Touched {
-    /// Fails if a result overflows. With a dead-letter table, its group instead has no row until the result fits again.
-    pub fn withhold_overflows(&mut self, keys: &RecordBatch, failed: &FailedRows) -> Result<()> {
-        let [before, after] = &mut self.overflows;
+    /// A group has no row while its result overflows, and is held meanwhile. `window` tells apart the groups that have the same key.
+    pub fn set_overflows_aside(
+        &mut self,
+        keys: &RecordBatch,
+        window: &[u8],
+        failed: &FailedRows,
+    ) -> Result<()> {
+        let [mut before, mut after] = std::mem::take(&mut self.overflows);
         before.retain(|group, _| std::mem::take(&mut self.existence[*group].0));
         after.retain(|group, _| std::mem::take(&mut self.existence[*group].1));
-        failed.permit(before)?;
-        let row = |(group, error)| (self.rows.value(group) as usize, error);
-        failed.divert(keys, &std::mem::take(after).into_iter().map(row).collect())
+        if before.is_empty() && after.is_empty() {
+            return Ok(());
+        }
+        let row_of = |group: usize| self.rows.value(group) as usize;
+        let Some(held) = failed.held() else {
+            failed.permit(&before)?;
+            let errors = after
+                .into_iter()
+                .map(|(group, error)| (row_of(group), error));
+            return failed.divert(keys, &errors.collect());
+        };
+        let encoded = KeyEncoder::whole(keys.schema_ref())?.encode_batch(keys)?;
+        for group in BTreeSet::from_iter(before.keys().chain(after.keys())) {
+            let row = row_of(*group);
+            let key = [window, encoded.get(row)].concat();
+            held.cancel(Identity::Key(&key), 1);
+            if let Some(error) = after.get(group) {
+                let failure = Failure {
+                    rows: keys,
+                    row,
+                    error: error.clone(),
+                    is_rejected: false,
+                };
+                held.hold(Identity::Key(&key), 1, failure);
+            }
+        }
+        Ok(())
     }
 
     /// The changelog; `keys` are the key columns of the batch.

@@ -187,7 +187,7 @@ impl<const EVERY_CHANGE: bool> KeyedOperator for GroupAggregate<EVERY_CHANGE> {
         }
         self.note_emptied_totals();
         let keys = batch.data().project(self.encoder.columns())?;
-        changes.withhold_overflows(&keys, &self.failed)?;
+        changes.set_overflows_aside(&keys, &[], &self.failed)?;
         let emission = Emission {
             update_before: self.spec.emit_update_before,
             // Also what stays the same tells the operators behind that their state is needed.
@@ -285,7 +285,8 @@ impl<const EVERY_CHANGE: bool> GroupAggregate<EVERY_CHANGE> {
         };
         let retracts = self.spec.input_retracts
             || self.spec.emit_update_before
-            || self.failed.diverts_errors();
+            || self.failed.diverts_errors()
+            || self.failed.held().is_some_and(|held| !held.is_empty());
         !retracts && declared.partials.is_none() && declared.parts.calls.iter().any(takes_all)
     }
 
@@ -296,11 +297,15 @@ impl<const EVERY_CHANGE: bool> GroupAggregate<EVERY_CHANGE> {
         let alive_before = Vec::from_iter(touched.iter().map(|slot| self.store.is_alive(*slot)));
         let mut overflows = <[Overflows; 2]>::default();
         let compared = if only_grows { &[][..] } else { touched };
-        let before = self.store.results(compared, &mut overflows[0])?;
+        let mut before = self.store.results(compared, &mut overflows[0])?;
         let signs = self.signs(batch)?;
         self.store
             .count(batch.data(), signs.as_deref(), &self.keys.slots, state)?;
         let after = self.store.results(touched, &mut overflows[1])?;
+        // A group that overflows is deleted, for which its key is enough.
+        if only_grows && !overflows[1].is_empty() {
+            before.clone_from(&after);
+        }
         self.store.end_emptied(touched, state)?;
         let mut existence = Vec::with_capacity(touched.len());
         for (slot, before) in touched.iter().zip(alive_before) {

@@ -13,6 +13,7 @@ use weir_dataflow::{Batch, OperatorInfo, Result, RowKind};
 use weir_proto::v1;
 
 use crate::failed_rows::FailedRows;
+use crate::holding::Change;
 use crate::page::Page;
 use crate::state::{NONE, Side, rows_of};
 
@@ -53,10 +54,10 @@ impl Condition {
         let joined = joined_schema(inputs);
         let expr = crate::calc::decode(expr, &joined)?;
         let columns = collect_columns(&expr);
+        let failed = FailedRows::new(info);
         // A dead letter has the whole pair.
         let is_used = |index| {
-            info.row_problems.diverts_errors()
-                || columns.iter().any(|column| column.index() == index)
+            failed.diverts_final_rows() || columns.iter().any(|column| column.index() == index)
         };
         let used: Vec<bool> = (0..joined.fields().len()).map(is_used).collect();
         let fields = joined.fields().iter().zip(&used);
@@ -69,7 +70,7 @@ impl Condition {
             expr,
             used,
             schema,
-            failed: FailedRows::new(info),
+            failed,
         }))
     }
 }
@@ -180,6 +181,20 @@ impl Pairs {
         bytes.sum()
     }
 
+    /// A stored row can stand for several equal ones.
+    fn change(&self, pair: usize, chunk: &Chunk, sides: &[Side]) -> Change {
+        let row = self.members[chunk.input][pair] as usize;
+        let mut change = Change::of(chunk.batch.kind(row));
+        for (input, (members, side)) in self.members.iter().zip(sides).enumerate() {
+            if input != chunk.input && side.spec.counted {
+                change.copies = change
+                    .copies
+                    .saturating_mul(side.count(members[pair]).into());
+            }
+        }
+        change
+    }
+
     /// Keeps the pairs that fulfil the condition.
     pub fn test(&mut self, condition: &Condition, chunk: &Chunk, sides: &[Side]) -> Result<()> {
         let count = self.members[0].len();
@@ -203,7 +218,8 @@ impl Pairs {
             }
         }
         let joined = rows_of(&condition.schema, columns, count)?;
-        let mask = condition.failed.test(condition.expr.as_ref(), &joined)?;
+        let change = |pair| self.change(pair, chunk, sides);
+        let mask = (condition.failed).test_changes(condition.expr.as_ref(), &joined, change)?;
         for members in &mut self.members {
             let mut holds = mask.values().iter();
             members.retain(|_| holds.next() == Some(true));

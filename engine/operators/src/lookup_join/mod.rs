@@ -27,6 +27,7 @@ use weir_proto::v1::JoinKind;
 
 use crate::calc::{decode_optional, decode_projection, expression_error};
 use crate::failed_rows::FailedRows;
+use crate::holding::Change;
 use crate::input::{check_spec, indexes, types_of};
 use crate::join::probe::take_all;
 use crate::page::Page;
@@ -225,7 +226,7 @@ impl Open {
             if keys.len() != rows.num_rows() {
                 return Err(Error::internal("a looked up table has not one key a row"));
             }
-            let computed = self.failed.split(keys.len(), |range| {
+            let computed = self.failed.split_changes(keys.len(), |range| {
                 self.computed(&keys[range.clone()], rows.slice(range.start, range.len()))
             });
             let computed = computed.map_err(expression_error)?;
@@ -242,7 +243,7 @@ impl Open {
                 let key = Some(first_key as u32 + keys[row]);
                 let askers = (0..).zip(&key_of_row).filter(|(_, own)| **own == key);
                 let askers = UInt32Array::from_iter_values(askers.map(|(asker, _)| asker));
-                self.report(batch.take(&askers)?.data(), (&rows, row), &error)?;
+                self.set_aside(&batch.take(&askers)?, (&rows, row), &error)?;
             }
         }
         Ok(Joining {
@@ -275,21 +276,22 @@ impl Open {
         Ok((keys, arrow::compute::filter_record_batch(&rows, &mask)?))
     }
 
-    /// As for a failed condition, each row that has asked for the found one is a dead letter together with it.
-    fn report(
+    /// As for a failed condition, each row that has asked for the found one fails together with it.
+    fn set_aside(
         &self,
-        askers: &RecordBatch,
+        batch: &Batch,
         (found, row): (&RecordBatch, usize),
         error: &ExprError,
     ) -> Result<()> {
+        let askers = batch.data();
         let count = askers.num_rows();
         let repeated = take_all(found.columns(), &UInt32Array::from_value(row as u32, count))?;
         let fields = [askers, found].map(|side| side.schema_ref().fields().to_vec());
         let schema = Arc::new(Schema::new(fields.concat()));
         let pairs = rows_of(&schema, [askers.columns(), &repeated].concat(), count)?;
         let failures = Vec::from_iter((0..count).map(|pair| (pair, error)));
-        self.failed.report(&pairs, &failures);
-        Ok(())
+        self.failed
+            .set_aside(&pairs, &failures, |pair| Change::of(batch.kind(pair)))
     }
 
     fn next_page(&self, joining: &mut Joining, is_left: bool) -> Result<Batch> {
@@ -301,7 +303,10 @@ impl Open {
             let rows = UInt32Array::from_iter_values(pairs.iter().map(|(row, _)| *row));
             let both = [take_all(batch.data().columns(), &rows)?, others.clone()].concat();
             let joined = rows_of(&self.joined, both, rows.len())?;
-            let mask = self.failed.test(condition.as_ref(), &joined)?;
+            let change = |pair| Change::of(batch.kind(rows.value(pair) as usize));
+            let mask = self
+                .failed
+                .test_changes(condition.as_ref(), &joined, change)?;
             for column in &mut others {
                 *column = arrow::compute::filter(column, &mask)?;
             }

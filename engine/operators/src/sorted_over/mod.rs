@@ -15,6 +15,7 @@ use weir_proto::v1;
 
 use crate::accumulator::{Accumulators, AggregatePlan, Overflows, results};
 use crate::failed_rows::FailedRows;
+use crate::holding::Change;
 use crate::input::{check_kinds, check_spec, schemas};
 use crate::over::{Evaluation, FrameCalls, Peers, Shared, Sorted, result_types, take_rows};
 use crate::rank::order::SortOrder;
@@ -232,28 +233,43 @@ impl SortedOver {
         peers.results(shared, &own, ties, overflows)
     }
 
-    /// A row is absent while its results overflow, so it has no twin. It is reported when that begins.
-    fn withhold(
+    /// A row is absent while its results overflow, so it has no twin. It is held from the beginning of that to the end.
+    fn set_overflows_aside(
         &self,
         all: &mut Sequences,
         columns: &[ArrayRef],
         overflows: &Overflows,
     ) -> Result<()> {
-        let mut new = Overflows::new();
+        if overflows.is_empty() {
+            return Ok(());
+        }
+        let holds = self.failed.held().is_some();
+        if !holds {
+            self.failed.permit(overflows)?;
+        }
+        let (mut places, mut failures) = (Vec::new(), Vec::new());
         for (place, error) in overflows {
             let twin = all.twins[*place].map(|twin| twin as usize);
-            if all.numbers[*place] % 2 == 1 && twin.is_none_or(|old| !overflows.contains_key(&old))
-            {
-                new.insert(all.rows[*place] as usize, error.clone());
+            if twin.is_some_and(|twin| overflows.contains_key(&twin)) {
+                continue;
             }
-            if let Some(twin) = twin.filter(|twin| !overflows.contains_key(twin)) {
+            if holds || all.numbers[*place] % 2 == 1 {
+                failures.push((places.len(), error));
+                places.push(*place);
+            }
+            if let Some(twin) = twin {
                 all.twins[twin] = None;
             }
         }
-        self.failed.permit(overflows)?;
         let input = Arc::new(Schema::new(&self.output.fields()[..columns.len()]));
-        self.failed
-            .divert(&rows_of(&input, columns.to_vec(), all.ids.len())?, &new)
+        let rows = rows_of(&input, columns.to_vec(), all.ids.len())?;
+        let rows = take_rows(&rows, places.iter().map(|place| all.rows[*place]).collect())?;
+        self.failed.set_aside(&rows, &failures, |row| {
+            Change::of(match all.numbers[places[row]] % 2 {
+                0 => RowKind::Delete,
+                _ => RowKind::Insert,
+            })
+        })
     }
 
     /// What leads from the results that there were to those that there are.
@@ -262,7 +278,7 @@ impl SortedOver {
         let columns = self.rows.columns(&all.ids)?;
         let mut overflows = Overflows::new();
         let results = self.results(&all, &columns, &mut overflows)?;
-        self.withhold(&mut all, &columns, &overflows)?;
+        self.set_overflows_aside(&mut all, &columns, &overflows)?;
         let compared = RecordBatch::try_new(self.compared_schema.clone(), results.clone())?;
         let compared = self.compared.encode_batch(&compared)?;
         let (mut kinds, mut rows, mut at) = (Vec::new(), Vec::new(), Vec::new());

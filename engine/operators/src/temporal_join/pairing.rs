@@ -12,6 +12,7 @@ use weir_proto::v1::JoinKind;
 
 use crate::calc::decode_optional;
 use crate::failed_rows::FailedRows;
+use crate::holding::Change;
 use crate::input::{check_kinds, invalid_spec, schemas};
 use crate::join::probe::{joined_schema, take_all};
 use crate::state::{RowId, RowTable, rows_of};
@@ -92,7 +93,7 @@ impl Pairing {
 
     /// The result for left rows, and the row of `table` that each has found.
     pub fn result(&self, left: &Batch, found: &[Option<RowId>], table: &RowTable) -> Result<Batch> {
-        let (mut rows, mut partners) = self.partners(left.data(), found, table)?;
+        let (mut rows, mut partners) = self.partners(left, found, table)?;
         let count = left.num_rows();
         if self.is_left && rows.len() < count {
             partners = padded(&partners, &rows, count)?;
@@ -110,11 +111,11 @@ impl Pairing {
     /// The left rows that have a partner, and the columns of these partners.
     fn partners(
         &self,
-        left: &RecordBatch,
+        left: &Batch,
         found: &[Option<RowId>],
         table: &RowTable,
     ) -> Result<(UInt32Array, Vec<ArrayRef>)> {
-        let nulls = self.null_keys(left);
+        let nulls = self.null_keys(left.data());
         let matches = (0..).zip(found).filter_map(|(row, id): (u32, _)| {
             let has_key = nulls
                 .as_ref()
@@ -125,9 +126,15 @@ impl Pairing {
         let (mut rows, mut columns) = (UInt32Array::from(rows), table.columns(&ids)?);
         columns.truncate(self.widths[1]);
         if let Some(condition) = &self.condition {
-            let both = [take_all(left.columns(), &rows)?, columns.clone()].concat();
+            let both = [take_all(left.data().columns(), &rows)?, columns.clone()].concat();
             let pairs = rows_of(&self.joined, both, rows.len())?;
-            let mask = self.failed.test(condition.as_ref(), &pairs)?;
+            let mask = if self.retracts {
+                let change = |pair| Change::of(left.kind(rows.value(pair) as usize));
+                self.failed
+                    .test_changes(condition.as_ref(), &pairs, change)?
+            } else {
+                self.failed.test(condition.as_ref(), &pairs)?
+            };
             for column in &mut columns {
                 *column = arrow::compute::filter(column, &mask)?;
             }

@@ -291,7 +291,8 @@ impl Firing {
             overflows,
         };
         let key_columns = batch.data().project(self.emitter.encoder.columns())?;
-        touched.withhold_overflows(&key_columns, &self.emitter.failed)?;
+        let end = window.end.to_be_bytes();
+        touched.set_overflows_aside(&key_columns, &end, &self.emitter.failed)?;
         let emission = Emission {
             update_before: self.firing.emit_update_before,
             unchanged: false,

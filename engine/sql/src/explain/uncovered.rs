@@ -1,4 +1,4 @@
-//! The expressions that can fail a job although it has a dead-letter table, because their input has updates.
+//! The expressions that can fail a job although it has a dead-letter table, because their input has updates and their rows are not held.
 
 use std::sync::Arc;
 
@@ -66,6 +66,19 @@ fn calls(node: &Node, nodes: &[Node]) -> Vec<(RiskyCall, String)> {
     let mut calls = Calls::default();
     let (input, output) = (input_schema(node, nodes), schema(&node.schema));
     match &node.kind {
+        // Every change needs its event time, so only the watermark's errors are not held.
+        Kind::Source(source) if node.holding.is_some() => {
+            let watermark = source.watermark.as_ref();
+            let time = watermark.and_then(|spec| source.projection.get(spec.time_column as usize));
+            calls.add_columns(
+                time.cloned().as_slice(),
+                &schema(source.projection_input()),
+                None,
+            );
+            let watermark = watermark.and_then(|spec| spec.expr.as_ref());
+            calls.add(watermark, &output, None, "the watermark");
+        }
+        _ if node.holding.is_some() => {}
         Kind::Calc(calc) => {
             calls.add(calc.filter.as_ref(), &input, None, "a condition");
             // A WHERE may have moved into the source.

@@ -125,9 +125,11 @@ fn is_missed_by_join(node: &Node, nodes: &[Node]) -> bool {
         Kind::WindowAggregate(spec) if spec.phase() != Phase::Local => &spec.aggregates,
         _ => return false,
     };
-    if !calls.iter().any(can_overflow) {
-        return false;
-    }
+    calls.iter().any(can_overflow) && reaches_padding(node, nodes)
+}
+
+/// Whether a join would show that a row of this node is missing.
+pub(super) fn reaches_padding(node: &Node, nodes: &[Node]) -> bool {
     let mut is_reached = vec![false; nodes.len()];
     for (id, other) in nodes.iter().enumerate() {
         let mut reached = other

@@ -86,6 +86,7 @@ fn operator(node: &Node, uid: &str, nodes: &[Node]) -> v1::Operator {
         output_schema: node.schema.clone(),
         every_change: node.every_change,
         dead_letters: dead_letters::of(node, nodes).into(),
+        holding: node.holding.clone(),
         properties: Some(properties::of(node)),
         kind: Some(node.kind.clone()),
         ..Default::default()

@@ -66,6 +66,12 @@ pub(super) fn own_key(rel: &Rel) -> Option<Vec<u32>> {
     Some(encode::indexes(&key))
 }
 
+/// The key by which the changes of a relation replace each other.
+pub(super) fn input_key(input: &Rel) -> Option<Vec<u32>> {
+    let key = input.updating.then(|| keys::upsert_key(input))??;
+    Some(encode::indexes(&key))
+}
+
 /// The constant that a watermark expression subtracts from the event time.
 pub(super) fn watermark_delay_ms(watermark: &Expr) -> Option<u64> {
     subtracted(watermark).map(|(_, delay_ms)| delay_ms)

@@ -52,6 +52,9 @@ pub(crate) struct Node {
     pub updating: bool,
     /// The key by which it updates its rows, if it defines one.
     pub key: Option<Vec<u32>>,
+    /// For a Calc over updates: the columns that identify a row of its input, if any do.
+    pub input_key: Option<Vec<u32>>,
+    pub holding: Option<v1::Holding>,
     pub watermark_delay_ms: Option<u64>,
     /// It must not merge the changes of a key within a batch.
     pub every_change: bool,
@@ -82,6 +85,8 @@ impl Node {
             own_parallelism: None,
             updating: false,
             key: None,
+            input_key: None,
+            holding: None,
             watermark_delay_ms: None,
             every_change: false,
             bounded: true,

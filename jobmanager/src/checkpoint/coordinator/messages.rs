@@ -1,5 +1,6 @@
 //! The inputs and outputs of the checkpoint coordinator.
 
+use bytes::Bytes;
 use weir_common::ids::SubtaskId;
 use weir_proto::v1;
 
@@ -18,6 +19,8 @@ pub enum Purpose {
     Rescale,
     /// The job goes on from it on other task managers.
     Relocate,
+    /// Operators hold failing rows. It is only an aligned barrier, so nothing is stored or committed. See [`v1::Audit`].
+    Audit,
     /// A user wants one, in this folder (URL).
     Savepoint {
         /// Whom to tell.
@@ -49,6 +52,7 @@ impl Purpose {
             | Self::Final
             | Self::Rescale
             | Self::Relocate
+            | Self::Audit
             | Self::AfterSavepoint { .. } => "",
         }
     }
@@ -79,6 +83,8 @@ pub enum Event {
     MinInterval(i64),
     /// A snapshot is wanted besides the periodic ones.
     Wanted(Purpose),
+    /// A heartbeat says that a subtask holds failing rows.
+    RowsHeld(v1::AuditDemand),
     /// The log has allocated an id, or could not.
     Allocated(Result<u64, String>),
     /// A subtask's part is on the object store.
@@ -128,6 +134,12 @@ pub enum Request {
         unaligned_after_ms: Option<u64>,
         /// A handover to the next attempt follows.
         begins_journals: bool,
+    },
+    /// Tell the task managers to pass the barrier of an audit.
+    Audit {
+        id: u64,
+        /// Those of the last complete audit.
+        findings: Vec<Bytes>,
     },
     /// Write the manifest.
     Publish {

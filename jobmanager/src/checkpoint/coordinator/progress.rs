@@ -2,7 +2,7 @@
 
 use weir_proto::v1;
 
-use super::{Coordinator, Phase};
+use super::{Coordinator, Phase, Purpose};
 
 /// The pending snapshot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -24,7 +24,8 @@ pub struct Progress {
 impl Coordinator {
     /// Takes constant time, because it is called after every acknowledgement.
     pub fn progress(&self) -> Option<Progress> {
-        let pending = self.pending.as_ref()?;
+        let pending = self.pending.as_ref();
+        let pending = pending.filter(|pending| pending.purpose != Purpose::Audit)?;
         let all = self.subtasks.len();
         let acknowledged = match pending.phase {
             Phase::Starting | Phase::Snapshotting => pending.acknowledged.len(),

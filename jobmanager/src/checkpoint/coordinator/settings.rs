@@ -23,6 +23,8 @@ pub struct Settings {
     pub unaligned_after_ms: Option<u64>,
     /// So do those of a checkpoint to rescale from: all rows in flight find their way at another parallelism.
     pub rescales_unaligned: bool,
+    /// Neither an aligned checkpoint nor the end of the input will decide the rows that operators hold.
+    pub needs_audits: bool,
     /// After so many stored checkpoints with the same state, further ones are not stored. `None`: all are.
     pub copies_of_unchanged: Option<u32>,
 }
@@ -42,7 +44,9 @@ impl Settings {
         let unaligned = config.unaligned && (rescales_unaligned || graph.adaptive.is_none());
         let turned_off =
             !Capabilities::of(graph).unscheduled_checkpoints && config.interval_ms == 0;
+        let is_periodic = !config.directory.is_empty() && config.interval_ms > 0;
         Self {
+            needs_audits: !graph.bounded && (unaligned || !is_periodic),
             checkpoint_after_savepoint: !config.directory.is_empty() && !turned_off,
             interval_ms: if config.directory.is_empty() {
                 0

@@ -19,6 +19,7 @@ fn coordinator(tolerable_failures: u32) -> Coordinator {
         unaligned_after_ms: Some(5),
         rescales_unaligned: true,
         copies_of_unchanged: None,
+        needs_audits: false,
     };
     Coordinator::new(settings, [subtask(0), subtask(1)].into(), 0)
 }
@@ -59,6 +60,7 @@ fn shown(requests: Vec<Request>) -> String {
                 );
                 format!("trigger-{kind}{stop}:{id}")
             }
+            Request::Audit { id, findings } => format!("audit:{id}/{}", findings.len()),
             Request::Publish { id, operators, .. } => format!("publish:{id}/{}", operators.len()),
             Request::Record(info) => format!("record:{}", info.checkpoint_id),
             Request::Unchanged(info) => format!("unchanged:{}@{}", info.checkpoint_id, info.path),
@@ -561,4 +563,49 @@ fn only_periodic_checkpoints_are_skipped_and_none_after_a_savepoint() {
         job.take(Event::Wanted(Purpose::Rescale), "a"),
         "publish:7/1"
     );
+}
+
+#[test]
+fn an_audit_stores_nothing_and_passes_its_findings_to_the_next() {
+    let own = || Event::RowsHeld(v1::AuditDemand::OwnRows);
+    let shared = || Event::RowsHeld(v1::AuditDemand::SharedRows);
+    let finding = Event::Acknowledged {
+        id: 1,
+        subtask: subtask(1),
+        operators: vec![v1::OperatorSnapshot {
+            states: vec![v1::OperatorState {
+                items: vec!["finding".into()],
+                ..Default::default()
+            }],
+            ..Default::default()
+        }],
+    };
+    let mut coordinator = coordinator(1);
+    coordinator.stop_periodic();
+    run(
+        &mut coordinator,
+        vec![
+            (0, own(), ""),
+            (0, shared(), "allocate"),
+            (0, Event::Allocated(Ok(1)), "audit:1/0"),
+            (1, shared(), ""),
+            (2, ack(1, 0), ""),
+            (3, finding, ""),
+            (1002, shared(), ""),
+            (1003, shared(), "allocate"),
+            (1003, Event::Allocated(Ok(2)), "audit:2/1"),
+            // It is no failed checkpoint, and the pause grows with its duration.
+            (3003, Event::Tick, "drop:2"),
+            (11_002, shared(), ""),
+        ],
+    );
+    coordinator.settings.needs_audits = true;
+    run(
+        &mut coordinator,
+        vec![
+            (11_003, own(), "allocate"),
+            (11_003, Event::Allocated(Ok(3)), "audit:3/1"),
+        ],
+    );
+    assert_eq!(coordinator.failed, 0);
 }

@@ -240,6 +240,9 @@ impl Running {
             Input::Checkpoint(attempt, event) if attempt == context.attempt => {
                 return self.coordinate(context, event);
             }
+            Input::RowsHeld(demand) if self.busy().is_none() => {
+                return self.coordinate(context, Event::RowsHeld(demand));
+            }
             Input::Prepared(attempt) if attempt == context.attempt && self.is_bringing => {
                 self.is_bringing = false;
                 return self.coordinate(context, Event::Wanted(Purpose::Rescale));

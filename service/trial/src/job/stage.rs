@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use arrow::datatypes::SchemaRef;
+use weir_dataflow::held::lifecycle::{self, Agreement};
 use weir_dataflow::row_problems::{DeadLetter, RowProblems};
 use weir_dataflow::testing::Harness;
-use weir_dataflow::{Batch, Result};
+use weir_dataflow::{Batch, OperatorInfo, Result};
 use weir_operators::source::{SourceOperator, SourceStatus};
 
 /// A function's worker wakes the thread sooner. Its supervisor limits the whole wait.
@@ -30,6 +31,8 @@ pub(super) struct Input {
 
 pub(super) struct Stage {
     pub work: Work,
+    /// The stage of the dead letters has none.
+    info: Option<OperatorInfo>,
     inputs: Vec<Input>,
     /// Of the latest turn.
     output: Vec<Batch>,
@@ -41,11 +44,12 @@ pub(super) struct Stage {
 }
 
 impl Stage {
-    pub fn new(work: Work, mut inputs: Vec<Input>) -> Self {
+    pub fn new(work: Work, info: Option<OperatorInfo>, mut inputs: Vec<Input>) -> Self {
         // As at a start, the table comes first.
         inputs.sort_by_key(|input| !input.is_table);
         Self {
             work,
+            info,
             inputs,
             output: Vec::new(),
             input_watermark_ms: i64::MIN,
@@ -110,7 +114,15 @@ impl Stage {
                 self.output = operator.take();
             }
         }
+        if self.has_ended {
+            self.decide(Agreement::End)?;
+        }
         Ok(())
+    }
+
+    pub fn decide(&self, agreement: Agreement) -> Result<()> {
+        let info = self.info.as_ref();
+        info.map_or(Ok(()), |info| lifecycle::decide(info, agreement))
     }
 }
 

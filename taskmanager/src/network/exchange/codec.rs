@@ -120,6 +120,10 @@ fn encode_barrier(barrier: &Barrier) -> v1::BarrierData {
         drain: barrier.drain,
         overtakes_from_ms: deadline.from_ms,
         overtakes_in_ms: deadline.in_ms,
+        is_caught_up: barrier.is_caught_up,
+        audit: barrier.audit.as_ref().map(|findings| v1::Audit {
+            findings: findings.to_vec(),
+        }),
     }
 }
 
@@ -142,6 +146,8 @@ fn decode_barrier(barrier: v1::BarrierData) -> Barrier {
         stop_sources: barrier.stop_sources,
         drain: barrier.drain,
         overtakes_from_ms: deadline.local(&Clock::System),
+        is_caught_up: barrier.is_caught_up,
+        audit: barrier.audit.map(|audit| audit.findings.into()),
     }
 }
 
@@ -188,6 +194,8 @@ mod tests {
                 target,
                 stop_sources: true,
                 drain: true,
+                is_caught_up: true,
+                audit: Some(vec![bytes::Bytes::from_static(b"finding")].into()),
                 role: v1::BarrierRole::Journal,
                 overtakes_from_ms: Some(-3),
             };

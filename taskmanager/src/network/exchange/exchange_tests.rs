@@ -148,6 +148,8 @@ fn barrier(overtakes_from_ms: Option<i64>) -> Element {
         target: SnapshotTarget::Checkpoint,
         stop_sources: false,
         drain: false,
+        is_caught_up: false,
+        audit: None,
         role: Default::default(),
         overtakes_from_ms,
     })

@@ -8,6 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use weir_common::ids::CheckpointId;
+use weir_dataflow::held::HeldRows;
+use weir_dataflow::held::lifecycle::{self, Agreement};
 use weir_dataflow::{
     Batch, Context, Emitted, Operator, OperatorInfo, Output, Pipeline, Result, Waves,
 };
@@ -153,15 +155,31 @@ impl Chain {
     /// Passes a watermark through the operators, and returns the one to forward.
     /// Returns `None` if it has stopped at an operator with [pending output](Self::has_more).
     pub fn watermark(&mut self, watermark: i64, now_ms: i64) -> Result<Option<i64>> {
-        let mut current = Some(watermark);
-        self.each(Call::Input, now_ms, |operator, context| {
-            if let Some(watermark) = current {
-                let forwarded = operator.watermark(watermark, context)?;
-                current = (!operator.has_more()).then_some(forwarded);
+        let mut current = watermark;
+        for index in 0..self.operators.len() {
+            let mut head = self.head(now_ms);
+            let forwarded = head.run(index, Call::Input, |operator, context| {
+                let forwarded = operator.watermark(current, context)?;
+                Ok((!operator.has_more()).then_some(forwarded))
+            })?;
+            let Some(forwarded) = forwarded else {
+                return Ok(None);
+            };
+            // Later operators emit their final results at this watermark, which must not lack a row.
+            if forwarded == i64::MAX {
+                self.visit(index, |chained| {
+                    lifecycle::decide(&chained.info, Agreement::End)
+                })?;
             }
-            Ok(())
-        })?;
-        Ok(current)
+            current = forwarded;
+        }
+        Ok(Some(current))
+    }
+
+    /// Calls a function for every operator, which is then named in its error.
+    pub fn each_info(&mut self, mut call: impl FnMut(&OperatorInfo) -> Result<()>) -> Result<()> {
+        (0..self.operators.len())
+            .try_for_each(|index| self.visit(index, |chained| call(&chained.info)))
     }
 
     /// Whether any operator has pending output.
@@ -217,6 +235,20 @@ impl Chain {
         self.each(Call::Input, now_ms, |operator, context| {
             operator.tick(context)
         })
+    }
+
+    /// Makes each operator emit all that it buffers for throughput, without regard to room.
+    pub fn flush(&mut self, now_ms: i64) -> Result<()> {
+        for index in 0..self.operators.len() {
+            let mut head = self.head(now_ms);
+            head.run(index, Call::Input, |operator, context| {
+                operator.tick(context)
+            })?;
+            while self.has_more() {
+                self.emit_more(now_ms)?;
+            }
+        }
+        Ok(())
     }
 
     /// Whether no operator needs a tick before its next input.
@@ -285,7 +317,10 @@ impl Chain {
     /// The size of all working sets.
     pub fn memory_bytes(&self) -> u64 {
         let operators = self.operators.iter();
-        let sizes = operators.map(|chained| chained.operator.memory_bytes() as u64);
+        let sizes = operators.map(|chained| {
+            let held = chained.info.row_problems.held();
+            (chained.operator.memory_bytes() + held.map_or(0, HeldRows::memory_bytes)) as u64
+        });
         sizes.sum()
     }
 

@@ -72,6 +72,8 @@ fn manifest(graph: &v1::JobGraph, rows: &Batch) -> v1::Manifest {
                 target: SnapshotTarget::Checkpoint,
                 stop_sources: false,
                 drain: false,
+                is_caught_up: false,
+                audit: None,
                 role: Default::default(),
                 overtakes_from_ms: Some(0),
             },

@@ -12,6 +12,7 @@ use weir_common::config::S3Config;
 use weir_common::ids::{AttemptId, JobId, SubtaskId};
 use weir_common::key_group::{KeyGroupRange, hash_key};
 use weir_connectors_api::{JobManagers, LookupContext, SinkContext, SourceContext};
+use weir_dataflow::held::lifecycle;
 use weir_dataflow::row_problems::RowProblems;
 use weir_dataflow::schema::decode_schema;
 use weir_dataflow::state::SPLITS_LIST;
@@ -269,7 +270,7 @@ impl Site {
             subtask: index,
             parallelism: vertex.parallelism,
             max_parallelism: max_parallelism(&self.graph, vertex),
-            row_problems: problems.with_dead_letters(operator.dead_letters()),
+            row_problems: problems.of_operator(operator),
         }
     }
 
@@ -423,6 +424,7 @@ impl Site {
     fn open_link(&self, link: Link<'_>, made: &mut Opened) -> Result<()> {
         let _job = weir_common::job_logs::span(&self.job).entered();
         let (spec, context, share) = (link.spec, link.context, link.share);
+        lifecycle::restore(&context)?;
         if let Some(Kind::Source(source)) = &spec.kind
             && source.jar.is_none()
         {

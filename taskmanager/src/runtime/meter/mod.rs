@@ -336,6 +336,7 @@ impl Meter {
             row_problems: row_problems.list(),
             warnings: row_problems.warnings(),
             sink_progress: row_problems.sink_progress(),
+            audit_demand: row_problems.audit_demand().into(),
             retained_log_bytes: source.retained_log_bytes,
             barrier_checkpoint_id: self.barrier_checkpoint.load(Ordering::Relaxed),
             acknowledged_checkpoint_id: self.acknowledged_checkpoint.load(Ordering::Relaxed),

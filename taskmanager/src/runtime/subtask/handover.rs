@@ -228,7 +228,7 @@ impl Subtask {
         };
         // What the sinks prepare here must not belong to a completed checkpoint.
         let next = CheckpointId(self.barriers.last().0.saturating_add(1));
-        let operators = self.snapshot_operators(next, &|_| Ok(None))?;
+        let operators = self.snapshot_operators(next, None, &|_| Ok(None))?;
         let source = match std::mem::replace(&mut self.input, Input::Moved) {
             Input::Source(input) => Some(input.operator),
             Input::Channels(_) | Input::Moved => None,

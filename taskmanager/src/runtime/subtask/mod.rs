@@ -10,6 +10,7 @@ pub mod alignment;
 mod barriers;
 mod channels;
 mod handover;
+mod held;
 mod metering;
 mod pipelining;
 mod schedule;
@@ -27,6 +28,7 @@ use tokio::sync::mpsc;
 use weir_common::clock::Clock;
 use weir_common::ids::SubtaskId;
 use weir_dataflow::guard::guarded;
+use weir_dataflow::held::lifecycle::{self, Agreement};
 use weir_dataflow::{Element, Error, Result};
 use weir_proto::v1::SubtaskState;
 
@@ -104,6 +106,8 @@ pub struct Subtask {
     watermark: i64,
     /// Whether waiting rows may have held back the input's watermark or idleness.
     owes_event_time: bool,
+    /// Whether the announcement of the end waits for an audit.
+    owes_end: bool,
     load: Load,
     /// Set if its rows reach a sink that updates rows by key.
     waves: Option<WaveFront>,
@@ -140,6 +144,7 @@ impl Subtask {
             chain,
             watermark: i64::MIN,
             owes_event_time: false,
+            owes_end: false,
             load: Load::Done,
             waves: None,
             barriers: Barriers::default(),
@@ -324,6 +329,10 @@ impl Subtask {
 
     /// Forwards the final watermark, and then the end of the data. If the watermark is held, the next poll must call this again.
     fn complete_input(&mut self, now_ms: i64) -> Result<()> {
+        if let Input::Source(source) = &self.input {
+            self.chain
+                .in_source(now_ms, |_| lifecycle::decide(&source.info, Agreement::End))?;
+        }
         if self.watermark < i64::MAX {
             self.forward_watermark(i64::MAX, now_ms)?;
         }
@@ -348,8 +357,17 @@ impl Subtask {
     }
 
     fn announce_end(&mut self) -> Result<()> {
-        self.chain.outputs.broadcast(&Element::EndOfData)?;
         self.phase = Phase::Ended;
+        self.owes_end = self.awaits_audit()? && !self.barriers.has_stopped();
+        if self.owes_end {
+            return Ok(());
+        }
+        self.broadcast_end()
+    }
+
+    fn broadcast_end(&mut self) -> Result<()> {
+        self.owes_end = false;
+        self.chain.outputs.broadcast(&Element::EndOfData)?;
         self.report_end()
     }
 

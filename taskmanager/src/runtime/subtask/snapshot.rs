@@ -4,8 +4,10 @@ use std::sync::Weak;
 use std::time::Instant;
 
 use weir_common::ids::CheckpointId;
+use weir_dataflow::held::lifecycle::Agreement;
 use weir_dataflow::{Barrier, BarrierRole, Deferred, Element, Result, SnapshotTarget};
 
+use super::held::agreement;
 use super::{Input, Phase, Subtask};
 use crate::runtime::chain::SnapshotState;
 use crate::runtime::events::{EventKind, OperatorSnapshot, SubtaskSnapshot, millis};
@@ -28,9 +30,17 @@ impl Subtask {
         if barrier.role == BarrierRole::Handover {
             return self.hand_over();
         }
+        if barrier.audit.is_some() {
+            return self.audit(barrier, alignment_ms);
+        }
+        // The snapshot has the undecided rows, and a stopped job has no further audits.
+        if self.owes_end && barrier.stop_sources {
+            self.broadcast_end()?;
+        }
         let (started, checkpoint) = (Instant::now(), barrier.checkpoint);
         let journal = self.handover.restart_journal(&barrier);
-        let operators = self.snapshot_operators(checkpoint, &|state| {
+        let agreement = agreement(&barrier, overtakes);
+        let operators = self.snapshot_operators(checkpoint, agreement, &|state| {
             state.snapshot(checkpoint, &barrier.target, journal.clone())
         })?;
         let in_flight = self.barriers.pass(&mut barrier, overtakes);
@@ -51,7 +61,7 @@ impl Subtask {
 
     /// Makes the sinks prepare their commits at the end of a job without checkpoints. Any error ends the subtask.
     pub fn final_snapshot(&mut self, checkpoint: CheckpointId) -> Result<Vec<OperatorSnapshot>> {
-        self.snapshot_operators(checkpoint, &|state| {
+        self.snapshot_operators(checkpoint, None, &|state| {
             state.snapshot(checkpoint, &SnapshotTarget::Checkpoint, Weak::new())
         })
     }
@@ -59,6 +69,7 @@ impl Subtask {
     pub(super) fn snapshot_operators(
         &mut self,
         checkpoint: CheckpointId,
+        agreement: Option<Agreement>,
         snapshot_state: &SnapshotState<'_>,
     ) -> Result<Vec<OperatorSnapshot>> {
         let now_ms = self.clock.now_ms();
@@ -77,6 +88,7 @@ impl Subtask {
             });
         }
         operators.extend(self.chain.snapshot(checkpoint, snapshot_state, now_ms)?);
+        self.add_held_rows(&mut operators, agreement)?;
         Ok(operators)
     }
 

@@ -105,7 +105,7 @@ impl Subtask {
 
     /// Takes the snapshots of the triggered barriers, unless they must wait for pending output or for a Python worker.
     pub(super) fn inject_barriers(&mut self, now_ms: i64) -> Result<()> {
-        while let Some(barrier) = self.barriers.next_triggered()
+        while let Some(mut barrier) = self.barriers.next_triggered()
             && !self.is_emitting()
             // A drain would join the waiting rows with a part of the table.
             && !(barrier.drain && self.is_loading())
@@ -123,6 +123,9 @@ impl Subtask {
                 if self.chain.has_more() {
                     break;
                 }
+                let has_read_backlog = source.operator.has_caught_up();
+                barrier.is_caught_up =
+                    self.watermark == i64::MAX || (has_read_backlog && !self.is_loading());
                 let stops = barrier.stop_sources;
                 self.snapshot(barrier, 0, false)?;
                 if stops && let Input::Source(source) = &mut self.input {

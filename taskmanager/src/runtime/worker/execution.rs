@@ -109,6 +109,9 @@ impl Execution for WorkerExecution {
             unaligned_after_ms: None,
             begins_journals: barrier.role == BarrierRole::Journal,
             drain: barrier.drain,
+            audit: barrier.audit.map(|findings| v1::Audit {
+                findings: findings.to_vec(),
+            }),
         };
         let trigger = |mut client: Client| async move { client.trigger_checkpoint(request).await };
         self.worker.forward(trigger).await?;
