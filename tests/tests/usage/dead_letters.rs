@@ -238,10 +238,17 @@ fn a_failed_column_of_a_lookup_table_is_a_letter_of_each_row_that_asks() {
 }
 
 #[test]
-fn an_error_on_updating_input_fails_the_job() {
-    let (result, letters) = run(LETTERS, "SELECT CAST(MAX(s) AS INT) FROM t GROUP BY id");
-    result.refuses(&["n/a", "input has updates", "TRY_CAST"]);
-    assert_eq!(letters, json!([]));
+fn only_a_row_that_stays_in_updating_input_is_a_dead_letter() {
+    // The first group has the maximum 'n/a' for good, and the second until its next row.
+    let records = r#"{"id":1,"s":"n/a"}
+{"id":2,"s":"-"}
+{"id":2,"s":"7"}
+"#;
+    let query = "SELECT CAST(MAX(s) AS INT) FROM t GROUP BY id";
+    let (result, letters) = run_on(records, LETTERS, query);
+    assert!(result.fine().trim().ends_with("[7]"));
+    assert_eq!(letters.as_array().map(Vec::len), Some(1), "{letters}");
+    assert!(letters.to_string().contains("n/a"), "{letters}");
 }
 
 #[test]
