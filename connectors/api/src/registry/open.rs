@@ -36,7 +36,8 @@ impl ConnectorRegistry {
         }
         if spec.deletion_times.is_some()
             && spec.python_steps.is_empty()
-            && let Some(key) = factory.change_time_key(&spec.options)
+            && let Some(connector) = self.find(&spec.connector)
+            && let Some(key) = connector.change_time_key(&spec.options)
         {
             context.schema = with_change_time(&context.schema, key);
         }
