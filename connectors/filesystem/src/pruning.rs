@@ -4,7 +4,8 @@
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, RecordBatch, new_null_array};
-use arrow::datatypes::{Field, Schema, SchemaRef};
+use arrow::datatypes::{Field, Fields, Schema, SchemaRef};
+use weir_dataflow::precision;
 use weir_dataflow::schema::decode_schema;
 use weir_dataflow::types::METADATA_KEY;
 use weir_expr::codec::{self, demand, edit};
@@ -68,6 +69,7 @@ pub(super) struct Pruning {
     condition: Condition,
     /// The columns that the source reads, all nullable.
     schema: SchemaRef,
+    cut_fields: Fields,
 }
 
 impl Pruning {
@@ -77,7 +79,11 @@ impl Pruning {
         let read = decode_schema(&source.read_schema).ok()?;
         let condition = Condition::of(filter, source, &read, MAX_DEPTH)?;
         let schema = weir_connectors_formats::nullable(&read);
-        Some(Self { condition, schema })
+        Some(Self {
+            condition,
+            schema,
+            cut_fields: precision::fields_to_cut(source, &read),
+        })
     }
 
     /// Whether a file can be skipped. `value` gives its metadata column for a key, as one row, if it is known.
@@ -89,6 +95,7 @@ impl Pruning {
         // A file with an invalid path is read, so that the error is reported.
         let columns = columns.collect::<Option<Vec<_>>>();
         let row = columns.and_then(|it| RecordBatch::try_new(Arc::clone(&self.schema), it).ok());
+        let row = row.and_then(|row| precision::cut_rows(&row, &self.cut_fields).ok());
         row.is_some_and(|row| !self.condition.holds(&row))
     }
 }

@@ -16,7 +16,7 @@ use arrow::datatypes::ArrowNativeType;
 use arrow::datatypes::{BinaryType, ByteArrayType, Utf8Type};
 use arrow::datatypes::{DataType, Field, FieldRef, Fields, IntervalUnit, TimeUnit};
 use weir_connectors_api::history;
-use weir_dataflow::{Error, Result, uuids, variant};
+use weir_dataflow::{Error, Result, precision, uuids, variant};
 
 use super::maps::without_duplicate_keys;
 use crate::conform::retagged;
@@ -120,6 +120,8 @@ pub struct Column {
     pub(crate) indexes: AHashMap<String, usize>,
     /// A VARIANT, whose values are rows with the JSON text as their only field.
     is_variant: bool,
+    /// Of a time or timestamp: the fractional digits of its type.
+    pub(crate) time_digits: u8,
     /// A record must have the field, although its value can be NULL.
     pub(crate) is_required: bool,
 }
@@ -176,6 +178,7 @@ impl Column {
             indexes,
             values,
             is_variant: variant::is_variant(field.data_type()),
+            time_digits: precision::digits(field).map_or(0, |(declared, _)| declared),
             is_required: history::is_required(field),
         })
     }

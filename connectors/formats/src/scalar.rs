@@ -121,7 +121,7 @@ fn append_converted(
 ) -> Result<(), Mismatch> {
     let text = scalar.text();
     if rules.tolerance == Tolerance::Nothing
-        && let Some(loss) = loss::find(&column.values, text, rules)
+        && let Some(loss) = loss::find(column, text, rules)
     {
         return Err(loss);
     }

@@ -6,11 +6,12 @@ use std::time::{Duration, Instant};
 
 use arrow::array::RecordBatch;
 use arrow::compute::interleave;
-use arrow::datatypes::SchemaRef;
+use arrow::datatypes::{Fields, SchemaRef};
 use crossbeam_utils::sync::Parker;
 use tokio::runtime::Handle;
 use tokio::sync::Mutex;
 use weir_dataflow::key::KeyEncoder;
+use weir_dataflow::precision;
 use weir_dataflow::row_problems::DeadLetter;
 use weir_dataflow::{
     Error, LookupFuture, LookupRows, LookupTable, Result, SlotWaker, SourceEvent, SourceReader,
@@ -39,6 +40,8 @@ struct Reading {
     open: Box<Open>,
     context: LookupContext,
     reload: Option<Duration>,
+    /// The operator cuts the times of the rows that it gets, but keys must be cut to be found.
+    cut_fields: Fields,
     /// What was read last, and when that ended.
     newest: Mutex<Option<(Instant, Arc<Rows>)>>,
 }
@@ -60,6 +63,7 @@ impl WholeTable {
     pub fn new(
         context: &LookupContext,
         reload: Option<Duration>,
+        cut_fields: Fields,
         open: impl Fn(SourceContext) -> Result<Box<dyn SourceReader>> + Send + Sync + 'static,
     ) -> Self {
         Self {
@@ -68,6 +72,7 @@ impl WholeTable {
                 open: Box::new(open),
                 context: context.clone(),
                 reload,
+                cut_fields,
                 newest: Mutex::new(None),
             }),
         }
@@ -81,7 +86,8 @@ impl WholeTable {
         open_source: OpenSource,
     ) -> Self {
         let spec = spec.clone();
-        Self::new(context, reload, move |context| {
+        let cut_fields = precision::fields_to_cut(&spec, &context.schema);
+        Self::new(context, reload, cut_fields, move |context| {
             let options = OptionReader::new(&spec.connector, &spec.options);
             open_source(options, &spec, context)
         })
@@ -173,14 +179,18 @@ impl Reading {
             job_options: context.job_options,
             runtime: context.runtime,
         })?;
-        let batches = read_all(reader.as_mut(), &parker);
+        let batches = read_all(reader.as_mut(), &parker, &self.cut_fields);
         reader.close();
         let letters = problems.take_dead_letters();
         Rows::new(schema, &context.keys, batches?, letters)
     }
 }
 
-fn read_all(reader: &mut dyn SourceReader, parker: &Parker) -> Result<Vec<RecordBatch>> {
+fn read_all(
+    reader: &mut dyn SourceReader,
+    parker: &Parker,
+    cut_fields: &Fields,
+) -> Result<Vec<RecordBatch>> {
     let mut batches = Vec::new();
     loop {
         match reader.poll()? {
@@ -190,7 +200,7 @@ fn read_all(reader: &mut dyn SourceReader, parker: &Parker) -> Result<Vec<Record
                         "a lookup join with an updating table is not supported yet",
                     ));
                 }
-                batches.push(batch.data().clone());
+                batches.push(precision::cut_rows(batch.data(), cut_fields)?);
             }
             SourceEvent::Pending => parker.park_timeout(NAP),
             SourceEvent::SplitStarted(_)
@@ -294,7 +304,7 @@ mod tests {
             runtime: runtime(),
         };
         let readings = AtomicI64::new(0);
-        WholeTable::new(&context, reload, move |context| {
+        WholeTable::new(&context, reload, Fields::empty(), move |context| {
             assert_eq!((context.info.subtask, context.info.parallelism), (0, 1));
             let reading = readings.fetch_add(1, Ordering::SeqCst);
             let batch = |keys| SourceEvent::Batch {

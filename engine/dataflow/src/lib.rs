@@ -21,6 +21,7 @@ pub mod operator;
 pub mod pipeline;
 pub mod placeholder;
 pub mod postponed;
+pub mod precision;
 pub mod row_problems;
 pub mod schema;
 pub mod sink;

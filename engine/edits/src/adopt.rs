@@ -1,4 +1,4 @@
-//! Adapts a job to the snapshot that it starts from, without changing what it computes.
+//! Adapts a job to the snapshot that it starts from, so that it continues what that has computed.
 //!
 //! The state of GROUPING SETS has the number of each row's set in its key, so reordered sets get their earlier numbers back. The
 //! verdict does not rely on that: it judges the adapted graph.
@@ -21,8 +21,10 @@ const SET: &str = "$set";
 /// Must precede [`crate::fit`] and [`crate::judge`].
 pub fn adopt(graph: &mut v1::JobGraph, manifest: &v1::Manifest) {
     crate::hosted::adopt(graph, manifest);
-    let Ok(Some(old)) = comparable_graph(graph, manifest) else {
-        return;
+    let old = match comparable_graph(graph, manifest) {
+        Ok(Some(old)) => old,
+        Ok(None) => return keep_uncut_times(graph),
+        Err(_) => return,
     };
     let olds = aggregations(&old);
     for sets in aggregations(graph) {
@@ -31,6 +33,19 @@ pub fn adopt(graph: &mut v1::JobGraph, manifest: &v1::Manifest) {
             && let Some(adapted) = sets.renumbered(graph, &numbers)
         {
             *graph = adapted;
+        }
+    }
+}
+
+/// The state of a snapshot without a graph has uncut times, which retractions must find, and nothing could be proved about them.
+/// The job's own snapshots have a graph, so the restore of those judges the cut.
+fn keep_uncut_times(graph: &mut v1::JobGraph) {
+    let flow = Flow::new(graph);
+    let updating = flow.indexes().filter(|index| flow.is_updating(*index));
+    let updating = BTreeSet::from_iter(updating.map(|index| flow.operator(index).uid.clone()));
+    for operator in graph.operators_mut() {
+        if let Some(Kind::Source(source)) = &mut operator.kind {
+            source.cuts_times &= !updating.contains(&operator.uid);
         }
     }
 }

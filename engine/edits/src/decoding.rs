@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use arrow::datatypes::{DataType, FieldRef, Schema};
 use weir_connectors_api::ConnectorRegistry;
 use weir_dataflow::Result;
+use weir_dataflow::precision::has_spare_digits;
 use weir_dataflow::types::{LogicalType, METADATA_KEY};
 use weir_layout::types::sql_type;
 use weir_proto::v1;
@@ -43,10 +44,19 @@ pub(crate) fn compare(
         let (from, to) = (from?, to?);
         let had_nulls = is_lenient
             || ((is_before_0_4 || old.jar.is_some()) && from.to_string().contains("DECIMAL"));
+        let is_cut_otherwise = old.cuts_times != new.cuts_times
+            && has_spare_digits(earlier)
+            && has_spare_digits(field);
         // A source reads only the fields of a ROW that the query uses.
         let clause = match Retyping::of_common_fields(&from, &to) {
             Retyping::Narrower | Retyping::Other => Some(format!("was {from} and is now {to}")),
             Retyping::Wider if had_nulls => Some("was read as NULL where it did not fit".into()),
+            _ if is_cut_otherwise && new.cuts_times => {
+                Some("kept fractional seconds beyond its precision, which are now cut".into())
+            }
+            _ if is_cut_otherwise => {
+                Some("was cut to its precision, and now keeps further fractional seconds".into())
+            }
             _ => (was.keys.contains(name) != is.keys.contains(name))
                 .then(|| "has moved between the key and the value of a record".into()),
         };

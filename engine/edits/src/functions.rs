@@ -142,7 +142,7 @@ mod tests {
                 ..Default::default()
             }),
             arguments: vec![0],
-            condition: None,
+            ..Default::default()
         }];
         let chain = [
             ("source", source, schema(&["n"])),

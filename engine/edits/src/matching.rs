@@ -116,6 +116,8 @@ pub(crate) struct Matching {
     pub has_graph: bool,
     /// A release before 0.4.0 has planned the job that wrote it.
     pub is_before_0_4: bool,
+    /// It has a graph, which a release before 0.5.0 has planned.
+    pub is_before_0_5: bool,
     /// See `Unnest.retracts_null_rows`.
     pub may_lack_null_rows: bool,
     /// `Operator.added_accumulators` by the UID in the job.
@@ -222,6 +224,7 @@ impl Matching {
             matching: Self {
                 has_graph,
                 is_before_0_4: previous.is_before_0_4,
+                is_before_0_5: has_graph && weir_upgrade::is_before_0_5(&old),
                 may_lack_null_rows,
                 ..Self::default()
             },

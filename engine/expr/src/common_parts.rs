@@ -168,7 +168,7 @@ fn count(expr: &Expr, always: bool, seen: &mut HashMap<Expr, Seen>) -> Option<us
     }
     let size = size.filter(|_| !expr.is_volatile_node())?;
     // A column of its type could not hold what its consumers can take.
-    if crate::can_exceed(expr) {
+    if crate::can_exceed(expr) || exec::long::can_be_long(expr) {
         return Some(size);
     }
     let entry = seen.entry(Arc::clone(expr)).or_default();

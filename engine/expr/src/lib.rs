@@ -28,16 +28,17 @@ mod value;
 pub mod width;
 
 pub use error::{ExprError, Result};
+pub use exec::faults::stored_fault;
 pub use exec::risks::{Risk, RiskyCall, risky_calls};
 pub use exec::wide::can_exceed;
 pub use exec::{can_fail, can_only_overflow, is_volatile};
 pub use filter::filter_rows;
 pub use size::{bytes as column_bytes, row_bytes};
-pub use value::pattern_mistakes::PatternError;
+pub use value::pattern_rule::PatternError;
 pub use value::zone::Zone;
 
-use value::pattern::Pattern;
-use value::pattern_mistakes::Usage;
+use value::pattern::{Dialect, Pattern};
+use value::pattern_rule::Usage;
 
 /// Whether `table.local-time-zone` can have the value: "UTC", "Europe/Berlin", "GMT+08:00".
 pub fn is_time_zone(name: &str) -> bool {
@@ -47,9 +48,9 @@ pub fn is_time_zone(name: &str) -> bool {
 /// Checks a date pattern for [`local_time_ms`] and [`instant_ms`].
 ///
 /// # Errors
-/// If it is invalid, or has a mistake such as `YYYY` for the year.
+/// If it is invalid or ambiguous, as with `YYYY` for the year.
 pub fn check_time_pattern(pattern: &str) -> Result<(), PatternError> {
-    Pattern::compile(pattern, Usage::Read).map(drop)
+    Pattern::compile(pattern, Usage::Read(Dialect::Formatter)).map(drop)
 }
 
 /// The local time that a text names, in milliseconds since 1970-01-01 00:00:00 on the same clocks. Without a pattern of Java's `DateTimeFormatter`
@@ -58,7 +59,7 @@ pub fn local_time_ms(text: &str, pattern: Option<&str>) -> Option<i64> {
     let point = match pattern {
         None => value::calendar::parse_timestamp(text)?,
         Some(pattern) => {
-            let pattern = Pattern::compile(pattern, Usage::Read).ok()?;
+            let pattern = Pattern::compile(pattern, Usage::Read(Dialect::Formatter)).ok()?;
             pattern.read(text).ok()?.point
         }
     };
@@ -67,7 +68,7 @@ pub fn local_time_ms(text: &str, pattern: Option<&str>) -> Option<i64> {
 
 /// The instant that a text names by a pattern of Java's `SimpleDateFormat`, in milliseconds since the epoch. A text without a zone is in UTC.
 pub fn instant_ms(text: &str, pattern: &str) -> Option<i64> {
-    let start = Pattern::compile(pattern, Usage::Read)
+    let start = Pattern::compile(pattern, Usage::Read(Dialect::Simple))
         .ok()?
         .read_start(text)?;
     Some(start.point.minus(start.offset.unwrap_or(0)).millis())

@@ -8,6 +8,8 @@ mod stored_watermark;
 use std::collections::BTreeMap;
 
 use arrow::array::{Array, ArrayRef, TimestampMillisecondArray};
+use arrow::datatypes::Fields;
+use weir_dataflow::precision;
 use weir_dataflow::schema::decode_schema;
 use weir_dataflow::state::SPLITS_LIST;
 use weir_dataflow::{
@@ -44,6 +46,7 @@ pub struct SourceOperator {
     spec: v1::Source,
     reader: Box<dyn SourceReader>,
     python: SourceCalls,
+    cut_fields: Fields,
     key_changes: KeyChanges,
     deletion_times: Option<DeletionTimes>,
     steps: SourceSteps,
@@ -110,6 +113,7 @@ impl SourceOperator {
             spec,
             reader,
             python: SourceCalls::default(),
+            cut_fields: Fields::empty(),
             key_changes: KeyChanges::default(),
             deletion_times: None,
             steps: SourceSteps::default(),
@@ -152,6 +156,8 @@ impl SourceOperator {
         self.steps = SourceSteps::new(&self.spec, &read, context)?;
         self.failed = FailedRows::new(&context.info);
         self.deletion_times = DeletionTimes::of(&self.spec, context)?;
+        self.cut_fields =
+            precision::fields_to_cut(&self.spec, &*decode_schema(&self.spec.read_schema)?);
         if self.deletion_times.is_none() {
             self.key_changes = KeyChanges::new(&self.spec, &read)?;
         }
@@ -212,6 +218,7 @@ impl SourceOperator {
             SourceEvent::Batch { split, batch } => {
                 self.read.rows += batch.num_rows() as u64;
                 self.read.bytes += batch.memory_bytes() as u64;
+                let batch = precision::cut_batch(batch, &self.cut_fields)?;
                 let batch = self.key_changes.split(batch)?;
                 if let Some((split, batch)) = self.python.submit(split, batch)? {
                     self.emit(split, &batch, out, now_ms)?;

@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 
 use weir_connectors_api::ConnectorRegistry;
-use weir_proto::v1::JobGraph;
+use weir_dataflow::precision::has_spare_digits;
+use weir_dataflow::schema::decode_schema;
 use weir_proto::v1::operator::Kind;
+use weir_proto::v1::{Edge, Expr, JobGraph};
 
 use crate::plan::old_rows;
 
@@ -16,12 +18,66 @@ pub fn known_fault(graph: &JobGraph, connectors: ConnectorRegistry) -> Option<St
         return Some(cause.to_owned());
     }
     if weir_upgrade::is_before_0_5(graph)
-        && let Some(cause) = racing_sinks(graph).or_else(|| erased_versions(graph))
+        && let Some(cause) = racing_sinks(graph)
+            .or_else(|| erased_versions(graph))
+            .or_else(|| faulty_call(graph))
     {
         return Some(cause);
     }
-    let refusal = old_rows::check(graph, connectors).err()?;
-    Some(refusal.to_string())
+    let refusal = old_rows::check(graph, connectors).err();
+    (refusal.map(|refusal| refusal.to_string())).or_else(|| uncut_times(graph))
+}
+
+/// Looks at the columns and filters of sources and Calc operators.
+fn faulty_call(graph: &JobGraph) -> Option<String> {
+    let fault = |expr: &Expr, input: &[u8]| {
+        let input = decode_schema(input).ok()?;
+        weir_expr::stored_fault(&weir_expr::codec::decode(expr, &input).ok()?, &input)
+    };
+    graph.vertices.iter().find_map(|vertex| {
+        let is_input = |edge: &&Edge| edge.target_vertex == vertex.id;
+        let first = graph
+            .edges
+            .iter()
+            .find(is_input)
+            .map(|edge| &edge.schema[..]);
+        let later = vertex.chain.iter().map(|before| &before.output_schema[..]);
+        let inputs = std::iter::once(first.unwrap_or_default()).chain(later);
+        vertex
+            .chain
+            .iter()
+            .zip(inputs)
+            .find_map(|(operator, input)| match operator.kind.as_ref()? {
+                Kind::Source(source) => {
+                    let mut columns = source.projection.iter().flat_map(|column| &column.expr);
+                    (columns.find_map(|expr| fault(expr, source.projection_input())))
+                        .or_else(|| fault(source.filter.as_ref()?, &operator.output_schema))
+                }
+                kind @ Kind::Calc(_) => kind.row_expressions().find_map(|expr| fault(expr, input)),
+                _ => None,
+            })
+    })
+}
+
+fn uncut_times(graph: &JobGraph) -> Option<String> {
+    let tables = graph
+        .operators()
+        .filter_map(|operator| match &operator.kind {
+            Some(Kind::Source(source)) => Some(source),
+            Some(Kind::LookupJoin(join)) => join.table.as_ref(),
+            _ => None,
+        });
+    tables
+        .filter(|source| !source.cuts_times)
+        .find_map(|source| {
+            let read = decode_schema(&source.read_schema).ok()?;
+            let field = read.fields().iter().find(|field| has_spare_digits(field))?;
+            Some(format!(
+                "column '{}' of table '{}' keeps fractional seconds that its type does not declare",
+                field.name(),
+                source.table
+            ))
+        })
 }
 
 fn racing_sinks(graph: &JobGraph) -> Option<String> {
@@ -71,10 +127,10 @@ mod tests {
 
     fn sums() -> JobGraph {
         let script = format!(
-            "CREATE TABLE t (id INT, amount INT) WITH ('connector' = 'filesystem', 'path' = '/t',
+            "CREATE TABLE t (id INT, amount INT, opens TIME) WITH ('connector' = 'filesystem', 'path' = '/t',
                'format' = 'debezium-json', '{DECLARATION}' = 'true');
              CREATE TABLE s (total INT) WITH ('connector' = 'print');
-             INSERT INTO s SELECT SUM(amount) FROM t"
+             INSERT INTO s SELECT SUM(amount) FROM t GROUP BY opens"
         );
         let graphs = plan_script(&script, SessionDefaults::new(CONNECTORS));
         graphs.unwrap().remove(0)
@@ -89,6 +145,18 @@ mod tests {
         assert!(fault.contains("before 0.4.0"), "{fault}");
         graph.hosted.get_or_insert_default();
         assert_eq!(known_fault(&graph, CONNECTORS), None);
+    }
+
+    #[test]
+    fn a_plan_that_does_not_cut_its_times_has_a_fault() {
+        let mut graph = sums();
+        for operator in graph.operators_mut() {
+            if let Some(Kind::Source(source)) = &mut operator.kind {
+                source.cuts_times = false;
+            }
+        }
+        let fault = known_fault(&graph, CONNECTORS).unwrap();
+        assert!(fault.contains("column 'opens' of table 't'"), "{fault}");
     }
 
     #[test]

@@ -122,6 +122,11 @@ fn refusals(old: &v1::JobGraph, mut new: v1::JobGraph, directory: &Path) -> Vec<
                 ..old.clone()
             };
             stored.graph = weir_edits::stored_graph(&earlier, CONNECTORS);
+            // Only the user knows whether the times in the state have more digits than their types.
+            if refusal(&new, &stored).is_some_and(|it| it.contains("kept fractional seconds")) {
+                let permission = weir_common::settings::ALLOW_CHANGED_EXPRESSIONS.to_string();
+                new.options.insert(permission, "true".to_owned());
+            }
             refusal(&new, &stored).map(|refusal| format!("the next savepoint: {refusal}"))
         }
     };

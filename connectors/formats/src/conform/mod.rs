@@ -19,6 +19,7 @@ use arrow::compute::{cast, interleave, nullif};
 use arrow::datatypes::{DataType, Field, FieldRef, Fields, SchemaRef};
 use arrow::error::ArrowError;
 use weir_connectors_api::history;
+use weir_dataflow::precision;
 use weir_dataflow::types::LogicalType;
 
 pub use self::names::find;
@@ -204,6 +205,15 @@ impl Rules {
             }
             None => self.values(array, wanted)?,
         };
+        let is_scalar = !wanted.data_type().is_nested();
+        if is_read
+            && is_scalar
+            && self.is_lossless()
+            && precision::has_spare_digits(wanted)
+            && precision::cut(&converted, wanted).is_ok_and(|cut| *cut != *converted)
+        {
+            return Err(scalar::Failure::Fraction.explain(array.data_type(), wanted, self.purpose));
+        }
         let nulls = converted.nulls().filter(|nulls| nulls.null_count() > 0);
         let is_of_parent = |nulls| parent.is_some_and(|parent| parent.contains(nulls));
         if wanted.is_nullable() || nulls.is_none_or(is_of_parent) {

@@ -104,7 +104,8 @@ fn has_cut_fractions(array: &ArrayRef, to: &DataType) -> Result<bool, Failure> {
         from if from.is_string() => {
             let texts = cast(array, &Utf8)?;
             let mut texts = texts.as_string::<i32>().iter().flatten();
-            Ok(texts.any(|text| is_finer(text, *unit)))
+            let kept = per_second(*unit).ilog10() as u8;
+            Ok(texts.any(|text| is_finer(text, kept)))
         }
         _ => Ok(false),
     }

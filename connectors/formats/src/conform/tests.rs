@@ -200,6 +200,8 @@ fn lossless_rules_refuse_only_values_that_would_change() {
     for (kept, changed, to) in [
         (micros(-2_000), micros(-1_500), LogicalType::Timestamp(3)),
         (time(2_000), time(2_001), LogicalType::Time(3)),
+        (time(2_000_000), time(2_001_000), LogicalType::Time(0)),
+        (micros(-200), micros(-150), LogicalType::Timestamp(4)),
         (
             text("2026-01-01 10:00:00.123000"),
             text("2026-01-01 10:00:00.1234"),

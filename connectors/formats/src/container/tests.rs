@@ -354,6 +354,31 @@ fn avro_rows(file: File, columns: &[usize]) -> Result<Vec<String>, String> {
 }
 
 #[test]
+fn an_avro_files_microseconds_are_read_without_an_option() {
+    let micros = |column: LogicalType, avro_type: &str| {
+        let schema = format!(
+            r#"{{"type": "record", "name": "r", "fields": [{{"name": "t", "type": {avro_type}}}]}}"#
+        );
+        let mut block = Vec::new();
+        put_long(&mut block, 1_772_409_600_000_001);
+        let wanted = Arc::new(Schema::new(vec![
+            LogicalField::nullable(column).to_field("t"),
+        ]));
+        let file = avro_file(&schema, 1, &block);
+        let batches = container(&[("format", "avro")]).open(file, &wanted, 0)?;
+        let batches: Vec<RecordBatch> = batches.map(valid).collect::<Result<_, String>>()?;
+        Ok::<_, String>(Vec::from_iter(batches.iter().flat_map(shown)))
+    };
+    for name in ["timestamp-micros", "local-timestamp-micros"] {
+        let stated = format!(r#"{{"type": "long", "logicalType": "{name}"}}"#);
+        let rows = micros(LogicalType::Timestamp(6), &stated).unwrap();
+        assert_eq!(rows, ["+I 2026-03-02T00:00:00.000001"]);
+    }
+    let error = micros(LogicalType::Timestamp(3), r#""long""#).unwrap_err();
+    assert!(error.contains("'timestamp-unit'"), "{error}");
+}
+
+#[test]
 fn avro_files_may_name_a_type_again() {
     let schema = r#"{"type": "record", "name": "Person", "fields": [
         {"name": "home", "type": {"type": "record", "name": "Place", "fields": [{"name": "x", "type": "int"}, {"name": "y", "type": "string"}]}},

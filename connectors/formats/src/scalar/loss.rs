@@ -3,13 +3,12 @@
 use std::fmt::LowerExp;
 use std::str::FromStr;
 
-use arrow::datatypes::TimeUnit;
 use weir_common::convert::{self, Misfit, Rounding};
 use weir_connectors_api::OptionReader;
 use weir_dataflow::Result;
 
 use super::{Mismatch, ScalarRules};
-use crate::column::Values;
+use crate::column::{Column, Values};
 use crate::parse;
 
 /// What a value may lose to fit its column. Its magnitude is never among that.
@@ -44,9 +43,9 @@ impl Tolerance {
 }
 
 /// What rounding would lose of a value. Values that the column cannot read at all are left to the conversion.
-pub(super) fn find(values: &Values, text: &str, rules: ScalarRules) -> Option<Mismatch> {
+pub(super) fn find(column: &Column, text: &str, rules: ScalarRules) -> Option<Mismatch> {
     let text = convert::trim(text);
-    match values {
+    match &column.values {
         Values::Int8(_)
         | Values::Int16(_)
         | Values::Int32(_)
@@ -61,10 +60,13 @@ pub(super) fn find(values: &Values, text: &str, rules: ScalarRules) -> Option<Mi
                 Err(misfit) => (misfit == Misfit::Inexact).then_some(Mismatch::Digits),
             }
         }
-        Values::Time(_) if is_finer(text, TimeUnit::Millisecond) => {
+        Values::Time(_) if is_finer(text, 3) => {
             parse::time_ms(text, true).and(Some(Mismatch::Time))
         }
-        Values::Timestamp(_, unit, zoned) if is_finer(text, *unit) => {
+        Values::Time(_) if is_finer(text, column.time_digits) => {
+            parse::time_ms(text, true).and(Some(Mismatch::Seconds))
+        }
+        Values::Timestamp(_, unit, zoned) if is_finer(text, column.time_digits) => {
             parse::timestamp(text, rules.timestamps, *zoned, *unit).and(Some(Mismatch::Seconds))
         }
         _ => None,
@@ -115,15 +117,9 @@ fn significant(number: &str) -> impl Iterator<Item = u8> {
     trimmed.bytes().filter(u8::is_ascii_digit)
 }
 
-/// Whether a time or timestamp has digits beyond the unit.
-pub(crate) fn is_finer(time: &str, unit: TimeUnit) -> bool {
-    let kept = match unit {
-        TimeUnit::Second => 0,
-        TimeUnit::Millisecond => 3,
-        TimeUnit::Microsecond => 6,
-        TimeUnit::Nanosecond => 9,
-    };
+/// Whether a time or timestamp has more fractional digits than are kept, apart from zeros.
+pub(crate) fn is_finer(time: &str, kept: u8) -> bool {
     let (_, fraction) = time.split_once('.').unwrap_or_default();
     let digits = fraction.bytes().take_while(u8::is_ascii_digit);
-    digits.skip(kept).any(|digit| digit != b'0')
+    digits.skip(kept.into()).any(|digit| digit != b'0')
 }

@@ -115,6 +115,24 @@ fn rounding_is_refused_only_on_request() {
 }
 
 #[test]
+fn digits_beyond_a_declared_precision_are_a_loss() {
+    for (column, kept, changed) in [
+        (Time(0), r#""10:00:00.000""#, r#""10:00:00.5""#),
+        (
+            Timestamp(1),
+            r#""2026-01-01 10:00:00.10""#,
+            r#""2026-01-01 10:00:00.15""#,
+        ),
+    ] {
+        for format in FORMATS {
+            assert!(read(format, &[LOSSLESS], &column, kept).starts_with("+I"));
+            let error = read(format, &[LOSSLESS], &column, changed);
+            assert!(error.contains("precision"), "{format} {changed}: {error}");
+        }
+    }
+}
+
+#[test]
 fn a_fraction_is_dropped_only_on_request() {
     for format in FORMATS {
         for flags in [&[][..], &[LOSSLESS]] {

@@ -138,7 +138,7 @@ impl Inputs<'_> {
         let mut reader = open(SlotWaker::new(parker.unparker().clone()))?;
         let mut step = || {
             (self.check_open)()?;
-            match reader.poll()? {
+            match self.table.poll(reader.as_mut())? {
                 SourceEvent::EndOfData => Ok(false),
                 SourceEvent::Pending if reader.has_reached_limit() => Ok(false),
                 SourceEvent::Pending => {

@@ -312,7 +312,7 @@ impl HistoryReader {
         if let Some(split) = self.open.first().filter(|_| self.has_stream_splits) {
             return Ok(Some(self.finish(*split)));
         }
-        let polled = stream.poll()?;
+        let polled = self.table.poll(stream)?;
         if self.state.is_loading && !stream.is_discovering() {
             self.state.is_loading = false;
             if self.table.is_dense() {

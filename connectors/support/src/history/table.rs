@@ -11,7 +11,9 @@ use weir_connectors_api::{ConnectorRegistry, OptionReader, SourceContext};
 use weir_dataflow::row_problems::RowProblems;
 use weir_dataflow::schema::{decode_schema, encode_schema};
 use weir_dataflow::types::METADATA_KEY;
-use weir_dataflow::{Batch, Error, OperatorInfo, Result, SlotWaker, SourceReader, variant};
+use weir_dataflow::{
+    Batch, Error, OperatorInfo, Result, SlotWaker, SourceEvent, SourceReader, precision, variant,
+};
 use weir_proto::v1;
 use weir_proto::v1::source_replay::Start;
 
@@ -171,6 +173,21 @@ impl Table {
                 deduplicates: options.deduplicates,
             },
             limits: limits.transpose()?,
+        })
+    }
+
+    /// Polls a reader of the archive or the stream. Their times are compared as the query sees them, because the job that has
+    /// written the archive has cut its own.
+    pub fn poll(&self, reader: &mut dyn SourceReader) -> Result<SourceEvent> {
+        Ok(match reader.poll()? {
+            SourceEvent::Batch { split, batch }
+                if self.spec.cuts_times || self.archive.cuts_times =>
+            {
+                let schema = batch.data().schema();
+                let batch = precision::cut_batch(batch, schema.fields())?;
+                SourceEvent::Batch { split, batch }
+            }
+            event => event,
         })
     }
 

@@ -103,19 +103,22 @@ pub(super) fn add_migration(
         refusal += "\nthe snapshot is from a release before 0.4.0 and has no plan to compare an edit with; restore it with the \
                     unchanged script first, and edit from a new snapshot";
     }
-    if !matching.is_before_0_4 {
-        return refusal;
-    }
+    let release = match (matching.is_before_0_4, matching.is_before_0_5) {
+        (true, _) => "0.3.0, or the release that planned the job,",
+        (_, true) => "0.4.0",
+        _ => return refusal,
+    };
     let operators = graph.operators();
     let mut kinds = operators.flat_map(|operator| &operator.kind);
     // Release 0.3.0 stored no looked-up rows.
-    let other_way = if kinds.any(|kind| matches!(kind, Kind::LookupJoin(_))) {
-        format!("setting '{NON_DETERMINISTIC_UPDATES}' to 'IGNORE', or by ")
-    } else {
-        String::new()
-    };
+    let other_way =
+        if matching.is_before_0_4 && kinds.any(|kind| matches!(kind, Kind::LookupJoin(_))) {
+            format!("setting '{NON_DETERMINISTIC_UPDATES}' to 'IGNORE', or by ")
+        } else {
+            String::new()
+        };
     format!(
         "{refusal}\nif the script is unchanged, this release plans it differently to correct its results, and a backfill applies that; \
-         keep all state and the old behavior by {other_way}running COMPILE PLAN with 0.3.0, or the release that planned the job, and starting that plan from the snapshot"
+         keep all state and the old behavior by {other_way}running COMPILE PLAN with {release} and starting that plan from the snapshot"
     )
 }

@@ -57,7 +57,7 @@ const FIELDS: &[(&str, Impact, &str)] = &[
     ("ExpressionNode.Call", COMPARED, "function type"),
     ("ExpressionNode.Call", INTERNAL, "nullable"),
     ("Source", NAME, "table connector"),
-    ("Source", COMPARED, "options read_schema projection filter watermark table_schema primary_key python_steps jar"),
+    ("Source", COMPARED, "options read_schema projection filter watermark table_schema primary_key python_steps jar cuts_times"),
     ("Source", INTERNAL, "skipped_records resumed_positions filled_columns history deletion_times"),
     ("WatermarkSpec", COMPARED, "time_column expr"),
     ("WatermarkSpec", WATERMARK, "idle_timeout_ms eager_interval_ms max_future_ms quiet"),
@@ -159,6 +159,7 @@ const FIELDS: &[(&str, Impact, &str)] = &[
     ("PythonCorrelate", UNKNOWN, "outer"),
     ("PythonCall", COMPARED, "function arguments"),
     ("PythonCall", INTERNAL, "condition"),
+    ("PythonCall", UNKNOWN, "cuts_times"),
     ("PythonFunction", COMPARED, "name import_path pickled kind argument_types result_type fingerprint"),
     ("PythonFunction", INTERNAL, "pickled_artifact java min_arguments max_arguments non_deterministic"),
 ];

@@ -14,6 +14,7 @@ use super::temporal::{from_points, with_excess};
 use super::{Casting, nested};
 use crate::column::primitives;
 use crate::value::calendar::{self, Point};
+use crate::value::iso;
 use crate::value::zone::Zone;
 
 use LogicalType as T;
@@ -38,7 +39,8 @@ pub(super) fn cast(array: &ArrayRef, to: &LogicalType, casting: &Casting) -> Res
             convert::decimal(text, *precision, *scale, rounding)
         }),
         T::Date => from_points(texts.len(), to, |row| {
-            let day = date(text(row)?.trim())?;
+            let text = text(row)?.trim();
+            let day = date(text).or_else(|| Some(iso::read(text)?.point.day))?;
             Some(Point { day, nanos: 0 })
         })?,
         T::Time(_) => with_excess(texts.len(), to, casting.excess, |row| {
@@ -46,10 +48,11 @@ pub(super) fn cast(array: &ArrayRef, to: &LogicalType, casting: &Casting) -> Res
             Some(Point { day: 0, nanos })
         })?,
         T::Timestamp(_) => with_excess(texts.len(), to, casting.excess, |row| {
-            calendar::parse_timestamp(text(row)?)
+            Some(iso::read(text(row)?)?.point)
         })?,
         T::TimestampLtz(_) => with_excess(texts.len(), to, casting.excess, |row| {
-            Some(casting.zone.instant(calendar::parse_timestamp(text(row)?)?))
+            let reading = iso::read(text(row)?)?;
+            Some(reading.instant(casting.zone, casting.zone.instant(reading.point)))
         })?,
         T::Binary(_) | T::VarBinary(_) => {
             let bytes: ArrayRef = Arc::new(BinaryArray::from(texts.clone()));

@@ -81,7 +81,7 @@ pub(crate) fn from_points(
     })
 }
 
-/// Like [`from_points`]. A point that is only compared keeps the digits that a column stores, which can be more than it declares.
+/// Like [`from_points`]. A point that is only compared keeps the digits that Arrow stores, which can be more than its type declares.
 pub(super) fn with_excess(
     rows: usize,
     to: &LogicalType,

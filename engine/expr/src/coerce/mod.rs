@@ -4,6 +4,7 @@
 //! Invariant: coercing twice changes nothing more. An integer literal that fits is INT (the parser makes them all BIGINT); a BIGINT of that
 //! size is written as a cast.
 
+mod digits;
 mod node;
 mod outline;
 #[cfg(test)]

@@ -12,8 +12,8 @@ use super::types::{
     is_temporal, is_text,
 };
 use super::{
-    AS_FLOAT, Coercer, IMPLICIT, KNOWN_AS, PLAIN, annotated, binary, check_literal, function_call,
-    is_written, literal, plain_cast, type_of, wrapping_call,
+    AS_FLOAT, Coercer, IMPLICIT, KNOWN_AS, PLAIN, annotated, binary, check_literal, digits,
+    function_call, is_written, literal, plain_cast, type_of, wrapping_call,
 };
 use crate::cast::{SIZED, alters_comparison, is_plain_widening, trusts_length};
 use crate::error::{ExprError, Result};
@@ -193,10 +193,16 @@ impl Coercer {
             "ABS" if self.wraps(&returns) => wrapping_call(name, args),
             "IF" => Ok(exactly(if_else(args), &returns)),
             "NULLIF" => self.null_if(args, may_repeat, schema),
-            _ => Ok(Expr::ScalarFunction(ScalarFunction {
-                func: call.func,
-                args: self.with_zone(name, args),
-            })),
+            _ => {
+                let own_type = match function.fixed_result() {
+                    Some(_) => None,
+                    None => digits::result_type(name, &args, &returns, schema)?,
+                };
+                Ok(Expr::ScalarFunction(ScalarFunction {
+                    func: own_type.map_or(call.func, |own| function.returning(own)),
+                    args: self.with_zone(name, args),
+                }))
+            }
         }
     }
 

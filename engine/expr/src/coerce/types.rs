@@ -75,33 +75,22 @@ pub fn as_decimal(logical_type: &LogicalType) -> Option<(u8, i8)> {
 /// The type that all of `types` can be brought to, for CASE, COALESCE, UNION, IN and the like. Bare NULLs have no say.
 /// `None` if there is none.
 pub fn common_type(types: &[LogicalType]) -> Option<LogicalType> {
-    common_by(types, common_number)
-}
-
-/// Gives the type for two numeric types.
-type NumberRule = fn(&LogicalType, &LogicalType) -> LogicalType;
-
-fn common_by(types: &[LogicalType], numbers: NumberRule) -> Option<LogicalType> {
     let mut types = types.iter().filter(|t| **t != T::Null);
     let first = types.next().cloned().unwrap_or(T::Null);
-    types.try_fold(first, |so_far, next| common_of_two(&so_far, next, numbers))
+    types.try_fold(first, |so_far, next| common_of_two(&so_far, next))
 }
 
-fn common_of_two(
-    left: &LogicalType,
-    right: &LogicalType,
-    numbers: NumberRule,
-) -> Option<LogicalType> {
+fn common_of_two(left: &LogicalType, right: &LogicalType) -> Option<LogicalType> {
     if left == right {
         return Some(left.clone());
     }
     if is_numeric(left) && is_numeric(right) {
-        return Some(numbers(left, right));
+        return Some(common_number(left, right));
     }
     let common_field = |left: &LogicalField, right: &LogicalField| {
         let pair = [left.logical_type.clone(), right.logical_type.clone()];
         let nullable = left.nullable || right.nullable;
-        Some(LogicalField::new(common_by(&pair, numbers)?, nullable))
+        Some(LogicalField::new(common_type(&pair)?, nullable))
     };
     Some(match (left, right) {
         (T::Char(a), T::Char(b)) | (T::VarChar(a) | T::Char(a), T::VarChar(b) | T::Char(b)) => {
@@ -166,8 +155,9 @@ fn common_number(left: &LogicalType, right: &LogicalType) -> LogicalType {
         return if p1 >= p2 { left } else { right }.clone();
     }
     let whole = (i32::from(p1) - i32::from(s1)).max(i32::from(p2) - i32::from(s2));
-    // As in arithmetic, six digits of a fraction always remain. Flink would round 0.45 to 0 next to a DECIMAL(38, 0).
-    let scale = i32::from(s1.max(s2)).min((MAX_PRECISION - whole).max(6));
+    // Over 38 digits the whole part gives way, because a rounded fraction would be another value. Only one of the two can then exceed
+    // the type: it fails, or in a comparison its sign decides.
+    let scale = i32::from(s1.max(s2));
     T::Decimal((whole + scale).min(MAX_PRECISION) as u8, scale as i8)
 }
 
@@ -196,6 +186,18 @@ impl Arithmetic {
             Self::Divide => "__divide",
             Self::Modulo => "MOD",
         }
+    }
+
+    /// The inverse of [`Self::function`].
+    pub(crate) fn of_function(name: &str) -> Option<Self> {
+        let all = [
+            Self::Plus,
+            Self::Minus,
+            Self::Times,
+            Self::Divide,
+            Self::Modulo,
+        ];
+        all.into_iter().find(|op| op.function() == name)
     }
 
     /// As in SQL.
@@ -253,8 +255,19 @@ pub fn temporal_result(left: &LogicalType, right: &LogicalType) -> Option<Logica
     found.map(|(point, _)| point.clone())
 }
 
-/// Precision and scale of decimal arithmetic, as SQL Server has them; over 38 digits the fraction gives way first.
+/// Precision and scale of decimal arithmetic, as SQL Server has them. Over 38 digits the fraction gives way first, but not below the
+/// scale of an operand.
 pub fn decimal_result(op: Arithmetic, left: (u8, i8), right: (u8, i8)) -> LogicalType {
+    decimal_keeping(op, left, right, left.1.max(right.1))
+}
+
+/// [`decimal_result`] with a fraction that does not give way below the scale `kept`.
+pub(super) fn decimal_keeping(
+    op: Arithmetic,
+    left: (u8, i8),
+    right: (u8, i8),
+    kept: i8,
+) -> LogicalType {
     let (p1, s1) = (i32::from(left.0), i32::from(left.1));
     let (p2, s2) = (i32::from(right.0), i32::from(right.1));
     let (precision, scale) = match op {
@@ -276,7 +289,7 @@ pub fn decimal_result(op: Arithmetic, left: (u8, i8), right: (u8, i8)) -> Logica
         return T::Decimal(precision.max(1) as u8, scale as i8);
     }
     let scale = (MAX_PRECISION - (precision - scale)).max(scale.min(6));
-    T::Decimal(MAX_PRECISION as u8, scale as i8)
+    T::Decimal(MAX_PRECISION as u8, (scale as i8).max(kept))
 }
 
 /// ROUND of a DECIMAL to `digits` places.
@@ -297,7 +310,7 @@ pub fn comparison_type(left: &LogicalType, right: &LogicalType) -> Option<Logica
     if (*left == T::Date) != (*right == T::Date) && is_temporal(left) && is_temporal(right) {
         return None;
     }
-    if let Some(common) = common_by(&[left.clone(), right.clone()], compared_number) {
+    if let Some(common) = common_type(&[left.clone(), right.clone()]) {
         return Some(common);
     }
     let readable = |t: &LogicalType| is_temporal(t) || *t == T::Boolean;
@@ -317,29 +330,13 @@ pub fn order_type(left: &LogicalType, right: &LogicalType) -> Option<LogicalType
     }
 }
 
-/// Flink compares DECIMALs digit by digit. Where 38 digits are not enough for both, the whole part gives way: a rounded fraction would make
-/// `SUM(x) > 100.5` another question. Only one operand can then exceed the type, and its sign decides.
-fn compared_number(left: &LogicalType, right: &LogicalType) -> LogicalType {
-    let common_scale = match common_number(left, right) {
-        T::Decimal(_, scale) => scale,
-        other => return other,
-    };
-    let scale = |t: &LogicalType| as_decimal(t).map_or(common_scale, |(_, scale)| scale);
-    let whole = |t: &LogicalType| {
-        as_decimal(t).map_or(0, |(precision, s)| i32::from(precision) - i32::from(s))
-    };
-    let scale = scale(left).max(scale(right));
-    let digits = whole(left).max(whole(right)) + i32::from(scale);
-    T::Decimal(digits.min(MAX_PRECISION) as u8, scale)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use Arithmetic::*;
 
     #[test]
-    fn decimals_as_in_flink() {
+    fn decimals_are_flinks_unless_that_drops_digits_of_an_operand() {
         let cases = [
             (Times, T::Decimal(3, 3), T::BigInt, T::Decimal(23, 3)),
             (
@@ -352,14 +349,20 @@ mod tests {
                 Times,
                 T::Decimal(38, 18),
                 T::Decimal(38, 18),
-                T::Decimal(38, 6),
+                T::Decimal(38, 18),
             ),
             (Plus, T::Decimal(10, 2), T::Decimal(5, 4), T::Decimal(13, 4)),
             (
                 Plus,
                 T::Decimal(38, 8),
                 T::Decimal(32, 8),
-                T::Decimal(38, 7),
+                T::Decimal(38, 8),
+            ),
+            (
+                Divide,
+                T::Decimal(38, 0),
+                T::Decimal(38, 0),
+                T::Decimal(38, 6),
             ),
             (Minus, T::Int, T::Decimal(2, 1), T::Decimal(12, 1)),
             (

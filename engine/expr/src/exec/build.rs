@@ -10,6 +10,7 @@ use datafusion_physical_expr::expressions::{
 };
 
 use super::float::{Order, is_float};
+use super::long;
 use super::wide::{self, Widening, can_exceed};
 use super::{Expr, Kind, Node, can_fail, function_name, is_volatile};
 use crate::coerce::{AS_FLOAT, KNOWN_AS, OF_DECIMAL, arithmetic};
@@ -49,7 +50,11 @@ pub(crate) fn binary(
         float_comparison(first, operator, second)
     } else {
         let widening = Widening::of([&first, &second]);
-        let [first, second] = [first, second].map(|operand| widening.widen(operand));
+        let sides = [
+            long::compared(&first, &second),
+            long::compared(&second, &first),
+        ];
+        let [first, second] = sides.map(|operand| widening.widen(operand));
         Arc::new(BinaryExpr::new(first, operator, second))
     };
     if others.len() + 2 <= NESTED_OPERANDS {

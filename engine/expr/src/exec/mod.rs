@@ -7,8 +7,10 @@ mod attempt;
 pub(crate) mod build;
 pub(crate) mod case;
 mod fallible;
+pub(crate) mod faults;
 pub(crate) mod float;
 mod guard;
+pub(crate) mod long;
 pub(crate) mod risks;
 mod sql_text;
 #[cfg(test)]
@@ -55,6 +57,8 @@ enum Kind {
     Postponed,
     /// An exact number, whose type has so many digits, in another numeric type.
     Resize(u8),
+    /// A compared DECIMAL, which is above or below all others if it exceeds its type.
+    Saturated,
     /// See [`crate::functions::attempt::early`].
     Early,
     /// See [`crate::functions::attempt::check`].
@@ -152,6 +156,10 @@ impl PhysicalExpr for Node {
         let operands = self.operands.as_slice();
         Ok(ColumnarValue::Array(match self.kind {
             Kind::Resize(_) => return self.narrowed(batch),
+            Kind::Saturated => return self.saturated(batch),
+            Kind::Call(function) if self.reads_long(function) => {
+                return self.shortened(function, batch);
+            }
             _ if self.reach != Reach::Nowhere => return self.narrowed(batch),
             Kind::Call(function) => return self.call(function, batch),
             Kind::Connective(operator) => Arc::new(guard::connect(operator, operands, batch)?),

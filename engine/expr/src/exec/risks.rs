@@ -65,7 +65,7 @@ fn raises(expr: &Expr) -> bool {
     })
 }
 
-fn parts(expr: &Expr) -> impl Iterator<Item = &Expr> {
+pub(super) fn parts(expr: &Expr) -> impl Iterator<Item = &Expr> {
     parts_within(expr, |_| true)
 }
 

@@ -25,7 +25,7 @@ pub(super) fn of_node(kind: Kind, operands: &[Expr]) -> String {
         (Kind::In, [value, items @ ..]) => format!("{} IN ({})", operand(value), list(items)),
         (Kind::Postponed | Kind::OrNull, [value, ..]) => text(value),
         (Kind::In | Kind::Branch | Kind::Postponed | Kind::Resize(_), _) => list(operands),
-        (Kind::Early | Kind::Check | Kind::OrNull, _) => list(operands),
+        (Kind::Early | Kind::Check | Kind::OrNull | Kind::Saturated, _) => list(operands),
     };
     shortened(&text).into_owned()
 }

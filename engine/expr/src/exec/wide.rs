@@ -296,6 +296,11 @@ impl Node {
     }
 }
 
+/// The value in the expression's own type, or with 38 digits.
+pub(super) fn evaluate(expr: &Expr, batch: &RecordBatch) -> Result<ColumnarValue> {
+    Ok(Operand::evaluate(expr, batch)?.value)
+}
+
 struct Operand {
     value: ColumnarValue,
     /// It has 38 digits in place of its declared type.

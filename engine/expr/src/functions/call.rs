@@ -32,6 +32,8 @@ pub(crate) struct Call {
     /// The result's type.
     pub returns: DataType,
     pub sequence: super::Sequence,
+    /// The planner is checking the constants.
+    pub is_dry_run: bool,
 }
 
 impl Call {
@@ -65,6 +67,7 @@ impl Call {
             rows,
             returns: returns.clone(),
             sequence,
+            is_dry_run: false,
         })
     }
 

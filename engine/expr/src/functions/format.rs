@@ -8,7 +8,7 @@ use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Date32Type, Decimal128Type, Float64Type, Int64Type};
 use arrow::datatypes::{TimeUnit, TimestampMillisecondType};
-use datafusion_common::{Result, exec_datafusion_err, exec_err};
+use datafusion_common::{DataFusionError, Result, exec_datafusion_err, exec_err};
 use lru::LruCache;
 use weir_dataflow::types::LogicalType;
 
@@ -23,9 +23,10 @@ use crate::coerce::types::STRING;
 use crate::column::converted;
 use crate::error::shortened;
 use crate::value::calendar::{self, NANOS_PER_DAY, Point};
-use crate::value::pattern::{Dialect, Pattern};
-use crate::value::pattern_mistakes::Usage;
+use crate::value::iso;
+use crate::value::pattern::{DEFAULT, Dialect, Pattern};
 use crate::value::pattern_read::{Reading, Unreadable};
+use crate::value::pattern_rule::{PatternError, Usage};
 use crate::value::zone::Zone;
 
 use LogicalType as T;
@@ -34,7 +35,8 @@ const FORMAT: &[Param] = &[Param::Temporal, Param::Text];
 const ONE_OR_TWO: &[Param] = &[Param::Text, Param::Text];
 const UNIX: &[Param] = &[Param::BigInt, Param::Text, Param::Text];
 const THREE: &[Param] = &[Param::Text, Param::Text, Param::Text];
-const DEFAULT: &str = "yyyy-MM-dd HH:mm:ss";
+const READ: Usage = Usage::Read(Dialect::Formatter);
+const READ_START: Usage = Usage::Read(Dialect::Simple);
 
 pub(super) fn functions() -> Vec<Function> {
     vec![
@@ -46,9 +48,9 @@ pub(super) fn functions() -> Vec<Function> {
             .optional(1)
             .parsing(&[1]),
         Function::new("__read_timestamp", ONE_OR_TWO, T::Timestamp(3), |call| {
-            let (text, pattern) = (call.text(0)?, compile(call.literal(1)?, Usage::Read)?);
+            let (text, pattern) = (call.text(0)?, compile(call.literal(1)?, READ_START)?);
             try_points(call, |row| {
-                Some(Ok(pattern.read_start(text.get(row)?)?.point))
+                Some(Ok(read_start(text.get(row)?, &pattern)?.point))
             })
         }),
         Function::new(
@@ -87,19 +89,29 @@ fn compile(source: &str, usage: Usage) -> Result<Rc<Pattern>> {
         if let Some((_, known)) = patterns.get(source).filter(|known| known.0 == usage) {
             return Ok(Rc::clone(known));
         }
-        let compiled = Pattern::compile(source, usage).map_err(|error| {
-            exec_datafusion_err!("invalid date pattern '{}': {error}", shortened(source))
-        })?;
+        let compiled = Pattern::parse(source, usage).map_err(|error| invalid(source, &error))?;
         let compiled = Rc::new(compiled);
         patterns.put(source.to_owned(), (usage, Rc::clone(&compiled)));
         Ok(compiled)
     })
 }
 
-/// The second argument.
+fn invalid(source: &str, error: &PatternError) -> DataFusionError {
+    exec_datafusion_err!("invalid date pattern '{}': {error}", shortened(source))
+}
+
+/// The second argument. The planner refuses an ambiguous constant, by a dry run or by folding the call, so one that is applied to a
+/// column is from the plan of an earlier release, and keeps its meaning.
 fn patterns(call: &Call, usage: Usage) -> Result<Parsed<'_, Rc<Pattern>>> {
-    Parsed::text_or(call.optional_text(1)?, DEFAULT, move |source| {
-        compile(source, usage)
+    let sources = call.optional_text(1)?;
+    let (_, is_folded) = call.raw(0)?;
+    let is_planned = sources.is_some_and(|text| text.constant) && !is_folded && !call.is_dry_run;
+    Parsed::text_or(sources, DEFAULT, move |source| {
+        let pattern = compile(source, usage)?;
+        if let Some(error) = pattern.ambiguity.as_ref().filter(|_| !is_planned) {
+            return Err(invalid(source, error));
+        }
+        Ok(pattern)
     })
 }
 
@@ -160,24 +172,29 @@ fn read_text(call: &Call, text: &str, pattern: &Pattern) -> Option<Reading> {
     match (call.len() > 1).then(|| pattern.read(text)) {
         Some(Ok(reading)) => Some(reading),
         Some(Err(Unreadable::Impossible)) => None,
-        Some(Err(Unreadable::Mismatch)) | None => {
-            calendar::parse_timestamp(text.trim()).map(Reading::from)
-        }
+        _ if pattern.is_default => iso::read(text.trim()),
+        _ => calendar::parse_timestamp(text.trim()).map(Reading::from),
     }
 }
 
-/// The day in UTC, if the pattern has an offset.
+/// Reads the start of a text. In place of the default pattern, it may follow ISO 8601.
+fn read_start(text: &str, pattern: &Pattern) -> Option<Reading> {
+    let may_be_iso = || pattern.is_default && text.contains(':');
+    let reading = pattern.read_start(text);
+    reading.or_else(|| may_be_iso().then(|| iso::read(text.trim()))?)
+}
+
+/// The day as it is written, whatever offset the text has.
 fn to_date(call: &Call) -> Result<ArrayRef> {
-    let (text, patterns) = (call.text(0)?, patterns(call, Usage::Read)?);
+    let (text, patterns) = (call.text(0)?, patterns(call, READ_START)?);
     try_numbers::<Date32Type>(call.rows, |row| {
         let text = text.get(row)?;
         patterns.with(row, |pattern| {
             let day = if call.len() == 1 {
-                calendar::parse_date(text.trim().split(' ').next()?)?
+                let date = calendar::parse_date(text.trim().split(' ').next()?);
+                date.or_else(|| Some(iso::read(text.trim())?.point.day))?
             } else {
-                let reading = pattern.read_start(text)?;
-                let offset = reading.offset.filter(|_| pattern.has_offset());
-                reading.point.minus(offset.unwrap_or(0)).day
+                read_start(text, pattern)?.point.day
             };
             i32::try_from(day).ok().map(Ok)
         })
@@ -186,7 +203,7 @@ fn to_date(call: &Call) -> Result<ArrayRef> {
 
 /// The time as it is written, whatever offset the text has.
 fn to_timestamp(call: &Call) -> Result<ArrayRef> {
-    let (text, patterns) = (call.text(0)?, patterns(call, Usage::Read)?);
+    let (text, patterns) = (call.text(0)?, patterns(call, READ)?);
     try_points(call, |row| {
         let text = text.get(row)?;
         patterns.with(row, |pattern| {
@@ -201,11 +218,15 @@ fn ltz_result(arguments: &[Argument]) -> Result<LogicalType> {
     let given = &arguments[0].logical_type;
     if matches!(given, T::Char(_) | T::VarChar(_)) {
         let pattern = arguments.get(1).and_then(Argument::text).unwrap_or("");
-        let digits = pattern.len() - pattern.trim_end_matches('S').len();
-        return Ok(T::TimestampLtz(digits.clamp(3, 9) as u8));
+        return Ok(T::TimestampLtz(ltz_precision(pattern)));
     }
     let precision = arguments.get(1).and_then(Argument::integer).unwrap_or(3);
     Ok(T::TimestampLtz(precision.clamp(3, 9) as u8))
+}
+
+fn ltz_precision(pattern: &str) -> u8 {
+    let digits = pattern.len() - pattern.trim_end_matches('S').len();
+    digits.clamp(3, 9) as u8
 }
 
 fn to_timestamp_ltz(call: &Call) -> Result<ArrayRef> {
@@ -218,6 +239,11 @@ fn to_timestamp_ltz(call: &Call) -> Result<ArrayRef> {
     try_points(call, |row| {
         units.with(row, |unit| {
             let point = epochs(row, *unit)?.filter(|point| years.contains(&point.day));
+            // A count with a fraction can be finer than the type.
+            let point = point.map(|point| match unit {
+                1..1_000_000 => Point::new(point.day, point.nanos - point.nanos % unit),
+                _ => point,
+            });
             Some(point.ok_or_else(|| {
                 exec_datafusion_err!(
                     "the time is not in the years 0 to 9999; the precision must be 0 for seconds, \
@@ -298,13 +324,17 @@ fn text_to_ltz(call: &Call) -> Result<ArrayRef> {
             "TO_TIMESTAMP_LTZ of a string takes a pattern; CAST a Unix time to BIGINT"
         );
     }
-    let (text, patterns, zones) = (call.text(0)?, patterns(call, Usage::Read)?, zones(call, 2)?);
+    let (text, patterns, zones) = (call.text(0)?, patterns(call, READ)?, zones(call, 2)?);
+    // The type has the digits of a constant pattern, and a text of the default form can have more.
+    let digits = call.optional_text(1)?.and_then(|pattern| pattern.literal());
+    let digits = ltz_precision(digits.unwrap_or(""));
     try_points(call, |row| {
         let text = text.get(row)?;
         zones.with(row, |zone| {
             patterns.with(row, |pattern| {
                 let reading = read_text(call, text, pattern)?;
-                Some(Ok(reading.instant(*zone, zone.instant(reading.point))))
+                let instant = reading.instant(*zone, zone.instant(reading.point));
+                Some(Ok(instant.truncated(digits)))
             })
         })
     })
@@ -327,7 +357,7 @@ fn from_unixtime(call: &Call) -> Result<ArrayRef> {
 
 /// The instant that the start of a text names. Without an offset, it is a local time of the zone.
 fn read_instant(text: &str, pattern: &Pattern, zone: Zone) -> Option<Point> {
-    let reading = pattern.read_start(text)?;
+    let reading = read_start(text, pattern)?;
     Some(reading.instant(zone, zone.later_instant(reading.point)))
 }
 
@@ -337,7 +367,7 @@ fn unix_timestamp(call: &Call) -> Result<ArrayRef> {
         let seconds = super::clock::now_ms().div_euclid(1000);
         return numbers::<Int64Type>(call.rows, |_| Some(seconds));
     }
-    let (text, patterns, zones) = (call.text(0)?, patterns(call, Usage::Read)?, zones(call, 2)?);
+    let (text, patterns, zones) = (call.text(0)?, patterns(call, READ_START)?, zones(call, 2)?);
     try_numbers::<Int64Type>(call.rows, |row| {
         let text = text.get(row)?;
         zones.with(row, |zone| {
@@ -351,7 +381,7 @@ fn unix_timestamp(call: &Call) -> Result<ArrayRef> {
 /// A text of one zone's local time as the text of another's.
 fn convert_tz(call: &Call) -> Result<ArrayRef> {
     let (text, sources, targets) = (call.text(0)?, zones(call, 1)?, zones(call, 2)?);
-    let pattern = compile(DEFAULT, Usage::Read)?;
+    let pattern = compile(DEFAULT, READ_START)?;
     try_texts(call.rows, |row, out| {
         let text = text.get(row)?;
         sources.with(row, |from| {
@@ -370,6 +400,24 @@ mod tests {
 
     use crate::coerce::types::STRING;
     use crate::testing::*;
+
+    #[test]
+    fn only_a_stored_plan_runs_with_an_ambiguous_pattern() {
+        let arguments = args![ts("2025-12-30 00:00:00"), lit("yyyy-ww")];
+        let operands = [0, 1].map(|index| operand(&arguments, index, true));
+        let stored = crate::functions::lookup("DATE_FORMAT")
+            .unwrap()
+            .call(operands.into());
+        assert_eq!(run_unchecked(stored, &arguments).unwrap().0, "2025-01");
+        check(vec![
+            ("DATE_FORMAT", arguments, "ERROR"),
+            (
+                "DATE_FORMAT",
+                args![ts("2025-12-30 00:00:00"), "yyyy-ww"],
+                "ERROR",
+            ),
+        ]);
+    }
 
     #[test]
     fn texts_of_times() {
@@ -430,7 +478,8 @@ mod tests {
                 "2018-03-14",
             ),
             ("TO_DATE", args!["2018-03-14 01:02:03"], "2018-03-14"),
-            ("TO_DATE", args!["2018-03-14T01:02:03"], "NULL"),
+            ("TO_DATE", args!["2018-03-14T01:02:03"], "2018-03-14"),
+            ("TO_DATE", args!["18-03-14"], "NULL"),
             ("TO_DATE", args!["x"], "NULL"),
             (
                 "TO_TIMESTAMP",
@@ -513,6 +562,12 @@ mod tests {
                 "ERROR",
             ),
             ("TO_TIMESTAMP_LTZ", args![f64::NAN, 0], "ERROR"),
+            (
+                "TO_TIMESTAMP_LTZ",
+                args!["2018-03-14T01:02+01:00"],
+                "2018-03-14 00:02:00.000",
+            ),
+            ("UNIX_TIMESTAMP", args!["1970-01-01T01:00:05+01:00"], "5"),
             (
                 "TO_TIMESTAMP_LTZ",
                 args![1.001, 0],

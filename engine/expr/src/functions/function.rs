@@ -7,7 +7,8 @@ use arrow::array::ArrayRef;
 use arrow::datatypes::{DataType, Field, FieldRef};
 use datafusion_common::{Result, ScalarValue, internal_err, plan_err};
 use datafusion_expr::{
-    ColumnarValue, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDFImpl, Signature, Volatility,
+    ColumnarValue, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
+    Volatility,
 };
 use weir_dataflow::types::{LogicalField, LogicalType};
 
@@ -20,7 +21,7 @@ use crate::size;
 pub(crate) type Kernel = fn(&Call) -> Result<ArrayRef>;
 
 /// A scalar function of Flink, or one that the planner puts in (`__...`).
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Function {
     pub(super) name: &'static str,
     aliases: Vec<String>,
@@ -177,7 +178,7 @@ impl Function {
 
 impl PartialEq for Function {
     fn eq(&self, other: &Self) -> bool {
-        self.name == other.name
+        self.name == other.name && self.fixed_result() == other.fixed_result()
     }
 }
 
@@ -245,6 +246,22 @@ impl Function {
         self.name
     }
 
+    /// The result's type, unless that depends on the arguments.
+    pub(crate) fn fixed_result(&self) -> Option<&LogicalType> {
+        match &self.returns {
+            Returns::Type(result) => Some(result),
+            _ => None,
+        }
+    }
+
+    /// The function for a call whose type the planner has chosen. A plan stores that type with the call, and the kernel obeys it.
+    pub(crate) fn returning(&self, result: LogicalType) -> Arc<ScalarUDF> {
+        Arc::new(ScalarUDF::new_from_impl(Self {
+            returns: Returns::Type(result),
+            ..self.clone()
+        }))
+    }
+
     pub(crate) fn is_volatile(&self) -> bool {
         self.signature.volatility == Volatility::Volatile
     }
@@ -255,9 +272,15 @@ impl Function {
         self.fallible || parsed.any(varies)
     }
 
+    /// See [`Self::parsing`].
+    pub(crate) fn parses(&self) -> bool {
+        self.parsed.is_some()
+    }
+
     /// Runs the kernel without rows.
-    pub(super) fn dry_run(&self, arguments: Vec<ColumnarValue>, returns: &DataType) -> Result<()> {
-        let call = Call::new(self.name, arguments, 0, returns, Sequence::default())?;
+    pub(crate) fn dry_run(&self, arguments: Vec<ColumnarValue>, returns: &DataType) -> Result<()> {
+        let mut call = Call::new(self.name, arguments, 0, returns, Sequence::default())?;
+        call.is_dry_run = true;
         (self.kernel)(&call).map(drop)
     }
 

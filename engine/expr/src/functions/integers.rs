@@ -224,7 +224,7 @@ pub(crate) fn overflows(data_type: &DataType, overflow: Overflow) -> DataFusionE
         DataType::Int64 => ("BIGINT", "DECIMAL(38, 0)"),
         DataType::Decimal128(precision, scale) => {
             return exec_datafusion_err!(
-                "the result overflows DECIMAL({precision}, {scale}); CAST an operand to DOUBLE, or to a DECIMAL with more digits before the point"
+                "the result overflows DECIMAL({precision}, {scale}); CAST it or its operands to a DECIMAL with fewer digits after the point, or to DOUBLE"
             );
         }
         DataType::Interval(_) | DataType::Duration(_) => {

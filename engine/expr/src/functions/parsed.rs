@@ -73,7 +73,7 @@ pub fn check_constants(expr: &Expr, schema: &DFSchema) -> crate::Result<()> {
     expr.apply(|node| {
         if let Expr::ScalarFunction(call) = node
             && let Some(function) = built_in(call)
-            && function.parsed.is_some()
+            && function.parses()
         {
             let argument = |argument: &Expr| match argument {
                 Expr::Literal(value, _) => Ok(ColumnarValue::Scalar(value.clone())),

@@ -252,6 +252,7 @@ fn add_result(arguments: &[Argument]) -> Result<LogicalType> {
         T::Date if below_day => T::Timestamp(6.max(digits)),
         T::Timestamp(p) => T::Timestamp((*p).max(digits)),
         T::TimestampLtz(p) => T::TimestampLtz((*p).max(digits)),
+        T::Time(p) => T::Time((*p).max(digits.min(3))),
         other => other.clone(),
     })
 }

@@ -6,9 +6,12 @@ use super::calendar::{self, Point};
 use super::digits::write as number;
 use super::pattern_date::weekday;
 use super::pattern_fixed::FixedLayout;
-use super::pattern_mistakes::{PatternError, Usage};
+use super::pattern_rule::{PatternError, Usage, check_fields, check_letters};
 use super::zone::Zone;
 use super::zone_names::short_name;
+
+/// The pattern of a function that is given none.
+pub(crate) const DEFAULT: &str = "yyyy-MM-dd HH:mm:ss";
 
 /// Limits on a pattern, which may come from a column.
 const PATTERN_BYTES: usize = 4096;
@@ -65,18 +68,30 @@ pub(crate) enum Dialect {
 pub(crate) struct Pattern {
     pub(super) items: Vec<Item>,
     pub(super) fixed: Option<FixedLayout>,
+    /// It is [`DEFAULT`], which also reads ISO 8601.
+    pub is_default: bool,
+    /// How it breaks the rule of `pattern_rule.rs`.
+    pub ambiguity: Option<PatternError>,
 }
 
 impl Pattern {
     pub fn compile(pattern: &str, usage: Usage) -> Result<Self, PatternError> {
+        let mut parsed = Self::parse(pattern, usage)?;
+        parsed.ambiguity.take().map_or(Ok(parsed), Err)
+    }
+
+    /// Like [`Self::compile`], but leaves an [ambiguity](Self::ambiguity) to the caller.
+    pub fn parse(pattern: &str, usage: Usage) -> Result<Self, PatternError> {
         if pattern.len() > PATTERN_BYTES {
             return Err(PatternError::TooLarge);
         }
         let mut items = Vec::new();
         // What stands in front of each `[` that is open.
         let mut outer: Vec<Vec<Item>> = Vec::new();
+        let mut has_percent = false;
         let mut chars = pattern.chars().peekable();
         while let Some(c) = chars.next() {
+            has_percent |= c == '%' && chars.peek().is_some_and(char::is_ascii_alphabetic);
             if c == '\'' {
                 let text = quoted(&mut chars).ok_or(PatternError::Unbalanced)?;
                 items.push(Item::Literal(text));
@@ -86,7 +101,7 @@ impl Pattern {
                     count += 1;
                 }
                 if !"GyuYMLdDFHhKkmsSnANaEecQqwW".contains(c) && !OFFSETS.contains(&c) {
-                    return Err(PatternError::Letter(c));
+                    return Err(explained(PatternError::Letter(c), has_percent));
                 }
                 items.push(Item::Field(c, count));
             } else if c == '[' {
@@ -106,21 +121,14 @@ impl Pattern {
         while let Some(before) = outer.pop() {
             items = closed(items, before);
         }
-        let fixed = FixedLayout::of(&items);
-        let compiled = Self { items, fixed };
-        compiled.check(usage).map(|()| compiled)
-    }
-
-    /// Whether it has a letter for an offset or a zone.
-    pub fn has_offset(&self) -> bool {
-        fn any(items: &[Item]) -> bool {
-            items.iter().any(|item| match item {
-                Item::Field(letter, _) => OFFSETS.contains(letter),
-                Item::Literal(_) => false,
-                Item::Optional(items) => any(items),
-            })
-        }
-        any(&self.items)
+        check_letters(&items, usage).map_err(|error| explained(error, has_percent))?;
+        let percent = has_percent.then_some(PatternError::Percent);
+        Ok(Self {
+            fixed: FixedLayout::of(&items),
+            is_default: pattern == DEFAULT,
+            ambiguity: percent.or_else(|| check_fields(&items, usage).err()),
+            items,
+        })
     }
 
     /// The longest time in nanoseconds within which all points of an aligned interval have one text; `None` if there is none.
@@ -136,6 +144,15 @@ impl Pattern {
     /// Writes an instant in a time zone, as `SimpleDateFormat` does.
     pub fn write_zoned(&self, out: &mut impl Write, utc: Point, zone: Zone) {
         write(&self.items, out, zone.local(utc), Some((zone, utc)));
+    }
+}
+
+/// A pattern of `strftime` has many wrong letters, and one cause.
+fn explained(error: PatternError, has_percent: bool) -> PatternError {
+    if has_percent {
+        PatternError::Percent
+    } else {
+        error
     }
 }
 
@@ -228,7 +245,7 @@ fn write(items: &[Item], out: &mut impl Write, point: Point, instant: Option<(Zo
                 let before = i64::from(day) - 1;
                 number(out, (before + weekday(point.day - before)) / 7 + 1, count);
             }
-            // An offset; see `pattern_mistakes.rs`.
+            // An offset; see `pattern_rule.rs`.
             _ => match instant {
                 Some((zone, utc)) if letter == 'z' => {
                     let _ = out.write_str(&short_name(zone, utc.millis()));

@@ -86,8 +86,8 @@ mod tests {
     use rand::rngs::SmallRng;
     use rand::{RngExt, SeedableRng};
 
-    use super::super::pattern::Pattern;
-    use super::super::pattern_mistakes::Usage;
+    use super::super::pattern::{Dialect, Pattern};
+    use super::super::pattern_rule::Usage;
     use super::*;
     use crate::testing::mutated;
 
@@ -98,10 +98,10 @@ mod tests {
             "yyyy-MM-dd HH:mm:ss",
             "yyyy-MM-dd'T'HH:mm:ss.SSS'Z'",
             "yyyyMMddHHmmssSSS",
-            "dd/MM/yyyy ss.SSSSSS",
-            "yyyy年MM月dd日 mm.S",
+            "dd/MM/yyyy HHmm ss.SSSSSS",
+            "yyyy年MM月dd日 HH.mm.ss.S",
         ] {
-            let pattern = Pattern::compile(source, Usage::Read).unwrap();
+            let pattern = Pattern::compile(source, Usage::Read(Dialect::Formatter)).unwrap();
             let layout = pattern.fixed.as_ref().unwrap();
             let general = Pattern {
                 fixed: None,

@@ -26,6 +26,14 @@ pub(crate) struct Reading {
 }
 
 impl Reading {
+    /// Of a text that names its zone.
+    pub(super) fn in_zone(point: Point, zone: Zone) -> Self {
+        Self {
+            offset: Some(point.millis() - zone.instant(point).millis()),
+            ..point.into()
+        }
+    }
+
     /// The instant by the text's own offset. Without one it is `local`, the instant in `zone`.
     pub fn instant(self, zone: Zone, local: Point) -> Point {
         // A name such as CST means `zone` if that uses it.
@@ -78,13 +86,10 @@ impl Pattern {
         }
         let mut fields = Fields::new(Dialect::Simple);
         let rest = fields.take_all(&self.items, text)?;
-        let has_time = fields.minute.is_some();
-        let zone = has_time.then(|| fields.take_rest_of_time(rest)).flatten();
-        let mut reading = fields.resolve()?;
-        if let Some(zone) = zone {
-            reading.offset = Some(reading.point.millis() - zone.instant(reading.point).millis());
+        if fields.minute.is_some() {
+            fields.take_rest_of_time(rest);
         }
-        Some(reading)
+        fields.resolve()
     }
 }
 
@@ -101,6 +106,8 @@ struct Fields {
     nanos: i64,
     offset: Option<i64>,
     zone_name: Option<&'static str>,
+    /// A zone such as Europe/Berlin, whose offset depends on the time.
+    region: Option<Zone>,
 }
 
 impl Fields {
@@ -134,8 +141,8 @@ impl Fields {
     }
 
     /// Reads what changes the meaning of a time although the pattern ends before it: the fraction
-    /// of its second, AM or PM, and an offset. Returns a zone such as Europe/Berlin, whose offset depends on the time.
-    fn take_rest_of_time(&mut self, mut rest: &str) -> Option<Zone> {
+    /// of its second, AM or PM, and a zone.
+    fn take_rest_of_time(&mut self, mut rest: &str) {
         if self.second.is_some()
             && let Some(fraction) = rest.strip_prefix(['.', ','])
         {
@@ -146,12 +153,14 @@ impl Fields {
         if !rest.chars().nth(2).is_some_and(char::is_alphabetic) {
             rest = self.take('a', 1, false, rest).unwrap_or(rest).trim_start();
         }
-        if self.offset.is_none() {
-            let word = rest.split(' ').next()?.trim_matches(['[', ']']);
+        if self.offset.is_none() && self.region.is_none() {
+            let word = rest.split(' ').next().unwrap_or(rest);
+            let word = word.trim_matches(['[', ']']);
             if word.contains(['/', '+', '-'])
                 && let Some(zone) = Zone::parse(word)
             {
-                return Some(zone);
+                self.region = Some(zone);
+                return;
             }
             let found = offset('X', 1, rest).or_else(|| self.named_zone(rest));
             let found = found.filter(|(_, behind)| {
@@ -159,7 +168,6 @@ impl Fields {
             });
             self.offset = found.map(|(seconds, _)| seconds * 1000);
         }
-        None
     }
 
     /// Reads one field; returns what is behind it. `touched`: a number follows at once.
@@ -190,14 +198,10 @@ impl Fields {
                 });
                 return Some(&text[2..]);
             }
-            'X' | 'x' | 'Z' | 'z' => {
-                let (seconds, rest) = match (letter, self.dialect) {
-                    ('z' | 'Z', Dialect::Simple) => {
-                        offset('Z', 1, text).or_else(|| self.named_zone(text))?
-                    }
-                    ('z', _) => self.named_zone(text)?,
-                    _ => offset(letter, count, text)?,
-                };
+            'z' => return self.take_zone(text),
+            'Z' if self.dialect == Dialect::Simple => return self.take_zone(text),
+            'X' | 'x' | 'Z' => {
+                let (seconds, rest) = offset(letter, count, text)?;
                 self.offset = Some(seconds * 1000);
                 return Some(rest);
             }
@@ -216,6 +220,21 @@ impl Fields {
         let value: i64 = text[..digits].parse().ok()?;
         self.set(letter, count, digits, value)?;
         Some(&text[digits..])
+    }
+
+    /// Reads a region, an abbreviation, `Z` or an offset.
+    fn take_zone<'t>(&mut self, text: &'t str) -> Option<&'t str> {
+        let is_of_name = |next: char| next.is_ascii_alphanumeric() || "/_+-".contains(next);
+        let (word, rest) = text.split_at(text.find(|next| !is_of_name(next)).unwrap_or(text.len()));
+        if word.contains('/')
+            && let Some(region) = Zone::parse(word)
+        {
+            self.region = Some(region);
+            return Some(rest);
+        }
+        let (seconds, rest) = self.named_zone(text).or_else(|| offset('X', 1, text))?;
+        self.offset = Some(seconds * 1000);
+        Some(rest)
     }
 
     fn named_zone<'t>(&mut self, text: &'t str) -> Option<(i64, &'t str)> {
@@ -257,18 +276,19 @@ impl Fields {
     }
 
     fn set(&mut self, letter: char, count: usize, digits: usize, value: i64) -> Option<()> {
-        let year = match self.dialect {
-            Dialect::Formatter if count == 2 => 2000 + value,
-            Dialect::Simple if count <= 2 && digits == 2 && matches!(letter, 'y' | 'Y') => {
-                near(value)
-            }
-            _ => value,
+        // A year lacks its century only if the pattern says so.
+        let dialect = self.dialect;
+        let year = || match (dialect, count, digits) {
+            (Dialect::Formatter, 2, _) => Some(2000 + value),
+            (Dialect::Simple, ..=2, 2) => Some(near(value)),
+            (_, _, 4..) => Some(value),
+            _ => None,
         };
         let date = &mut self.date;
         let (field, value) = match (letter, self.dialect) {
             ('u', Dialect::Simple) if count < 4 => (&mut date.weekday, value % 7),
-            ('y' | 'u', _) => (&mut date.year, year),
-            ('Y', _) => (&mut date.week_year, year),
+            ('y' | 'u', _) => (&mut date.year, year()?),
+            ('Y', _) => (&mut date.week_year, year()?),
             ('Q' | 'q', _) => (&mut date.quarter, value),
             ('M' | 'L', _) => (&mut date.month, value),
             ('w', _) => (&mut date.week, value),
@@ -317,10 +337,14 @@ impl Fields {
             .checked_mul(1_000_000_000)?
             .checked_add(self.nanos)?;
         (minute < 60 && second < 60 && nanos <= NANOS_PER_DAY).then_some(())?;
-        Some(Reading {
-            point: Point::carrying(self.date.day()?, nanos),
-            offset: self.offset,
-            zone_name: self.zone_name,
+        let point = Point::carrying(self.date.day()?, nanos);
+        Some(match self.region {
+            Some(region) if self.offset.is_none() => Reading::in_zone(point, region),
+            _ => Reading {
+                point,
+                offset: self.offset,
+                zone_name: self.zone_name,
+            },
         })
     }
 }
@@ -351,9 +375,9 @@ fn zone(text: &str) -> Option<(i64, &str)> {
     }
 }
 
-/// "+02", "+0200" or "+02:00", as the letter and its count say, in seconds; X also takes a Z.
+/// "+02", "+0200" or "+02:00", as the letter and its count say, in seconds; X and ZZZZZ also take a Z.
 fn offset(letter: char, count: usize, text: &str) -> Option<(i64, &str)> {
-    if letter == 'X'
+    if matches!((letter, count), ('X', _) | ('Z', 5))
         && let Some(rest) = text.strip_prefix('Z')
     {
         return Some((0, rest));
@@ -390,7 +414,7 @@ fn offset(letter: char, count: usize, text: &str) -> Option<(i64, &str)> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::pattern_mistakes::Usage;
+    use super::super::pattern_rule::Usage;
     use super::*;
 
     fn point(text: &str) -> Point {
@@ -437,6 +461,7 @@ mod tests {
             ),
             ("HH:mm z", "13:04 XYZ", None),
             ("yyyy-MM-dd", "24-02-09", None),
+            ("d/M/y", "9/2/24", None),
             ("yyyy-MM-dd", "2024/02/09", None),
             ("yyyy-MM-dd", "2024-02-09x", None),
             ("d MMM yyyy", "9 feb 2024", None),
@@ -454,7 +479,9 @@ mod tests {
             ("EEE yyyy-MM-dd", "Mon 2024-03-05", None),
             ("yyyy-MM-dd HH:mm a", "2024-02-09 01:06 PM", None),
         ] {
-            let read = Pattern::compile(pattern, Usage::Read).unwrap().read(text);
+            let read = Pattern::compile(pattern, Usage::Read(Dialect::Formatter))
+                .unwrap()
+                .read(text);
             assert_eq!(
                 read.ok().map(|read| read.point),
                 expected.map(point),
@@ -470,6 +497,10 @@ mod tests {
             ("yyyy-MM-dd", "2023-02-30", None),
             ("yyyy-MM-dd", "2023-14-01", None),
             ("dd/MM/yy", "31/12/99", Some("1999-12-31 00:00:00")),
+            ("dd/MM/yy", "31/12/1999", Some("1999-12-31 00:00:00")),
+            ("dd/MM/yy", "31/12/9", None),
+            ("dd/MM/yyyy", "15/03/26", None),
+            ("dd/MM/yyyy", "15/03/0026", Some("0026-03-15 00:00:00")),
             ("yyyy-MM-dd HH:mm:ss", "2024-02-09 25:00:00.5", None),
             ("yyyyMMdd", "20240209", Some("2024-02-09 00:00:00")),
             ("yyyy-MM-dd HH", "2024-02-09", None),
@@ -483,7 +514,7 @@ mod tests {
             ("d MMM yyyy", "9 february 2024", Some("2024-02-09 00:00:00")),
             ("d MMMM yyyy", "9 Feb 2024", Some("2024-02-09 00:00:00")),
         ] {
-            let read = Pattern::compile(pattern, Usage::Read)
+            let read = Pattern::compile(pattern, Usage::Read(Dialect::Simple))
                 .unwrap()
                 .read_start(text);
             let read = read.map(|start| start.point);
@@ -497,10 +528,35 @@ mod tests {
             ("HH:mm z", "10:00 GMT", Some(0)),
             ("HH:mm z", "10:00 UTC+01:00", Some(3_600_000)),
         ] {
-            let start = Pattern::compile(pattern, Usage::Read)
+            let start = Pattern::compile(pattern, Usage::Read(Dialect::Simple))
                 .unwrap()
                 .read_start(text);
             assert_eq!(start.unwrap().offset, offset, "{text}");
+        }
+    }
+
+    #[test]
+    fn the_letter_z_reads_each_way_of_naming_a_zone() {
+        let pattern = Pattern::compile("yyyy-MM-dd HH:mm z!", Usage::Read(Dialect::Formatter));
+        let pattern = pattern.unwrap();
+        for (zone, minutes) in [
+            ("Z", Some(0)),
+            ("UTC", Some(0)),
+            ("+02:00", Some(120)),
+            ("-0330", Some(-210)),
+            ("GMT+05:45", Some(345)),
+            ("CEST", Some(120)),
+            ("Europe/Oslo", Some(120)),
+            ("America/Port-au-Prince", Some(-240)),
+            ("Etc/GMT+3", Some(-180)),
+            ("Europe/Atlantis", None),
+            ("Zulu", None),
+        ] {
+            let text = format!("2026-07-01 12:00 {zone}!");
+            for reading in [pattern.read(&text).ok(), pattern.read_start(&text)] {
+                let offset = reading.and_then(|reading| reading.offset);
+                assert_eq!(offset, minutes.map(|minutes| minutes * 60_000), "{zone}");
+            }
         }
     }
 }

@@ -13,9 +13,10 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, BooleanArray, RecordBatch, UInt32Array, new_null_array};
 use arrow::compute::interleave;
-use arrow::datatypes::{DataType, Schema, SchemaRef};
+use arrow::datatypes::{DataType, Fields, Schema, SchemaRef};
 use datafusion_physical_expr::PhysicalExpr;
 use weir_dataflow::key::KeyEncoder;
+use weir_dataflow::precision;
 use weir_dataflow::{
     Batch, Context, Error, External, KeyedState, LookupRows, LookupTable, OpenContext, Operator,
     Result, RowKind, SlotWaker,
@@ -63,6 +64,7 @@ struct Joining {
 struct Open {
     left_keys: KeyEncoder,
     /// What is done to found rows before they are joined.
+    cut_fields: Fields,
     projector: Option<Projector>,
     filter: Option<Arc<dyn PhysicalExpr>>,
     condition: Option<Arc<dyn PhysicalExpr>>,
@@ -126,6 +128,7 @@ impl Operator for LookupJoinOperator {
         }
         self.open = Some(Open {
             left_keys,
+            cut_fields: precision::fields_to_cut(&table, &read),
             projector,
             filter: decode_optional(table.filter.as_ref(), &found)?,
             condition: decode_optional(self.spec.condition.as_ref(), &joined)?,
@@ -226,6 +229,7 @@ impl Open {
             if keys.len() != rows.num_rows() {
                 return Err(Error::internal("a looked up table has not one key a row"));
             }
+            let rows = precision::cut_rows(&rows, &self.cut_fields)?;
             let computed = self.failed.split_changes(keys.len(), |range| {
                 self.computed(&keys[range.clone()], rows.slice(range.start, range.len()))
             });

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use arrow::array::{
     Array, ArrayRef, AsArray, BinaryArray, BooleanArray, Int8Array, RecordBatch, UInt32Array,
 };
-use arrow::datatypes::{DataType, Schema};
+use arrow::datatypes::{FieldRef, Schema};
 use weir_common::ids::CheckpointId;
 use weir_dataflow::{
     Batch, Context, Emitted, External, KeyedState, OpenContext, Operator, Pipeline, Result,
@@ -34,7 +34,7 @@ const SHARED_COLUMNS: usize = 3;
 
 struct Call {
     argument: usize,
-    result: DataType,
+    result: FieldRef,
 }
 
 /// See the module.
@@ -78,7 +78,7 @@ impl PythonAggregate {
             });
             calls.push(Call {
                 argument,
-                result: result.data_type().clone(),
+                result: Arc::clone(result),
             });
         }
         // Only some rows of a batch carry accumulators, so it cannot be divided by size.
@@ -139,7 +139,10 @@ impl PythonAggregate {
         }
         let mut columns = batch.data().columns().to_vec();
         for (call, pair) in self.calls.iter().zip(response.columns().chunks(2)) {
-            columns[call.argument] = pack(pair[0].clone(), relabel(&pair[1], &call.result)?)?;
+            // Every plan cuts these times, because a retraction has the stored result.
+            let results = relabel(&pair[1], call.result.data_type())?;
+            let results = weir_dataflow::precision::cut(&results, &call.result)?;
+            columns[call.argument] = pack(pair[0].clone(), results)?;
         }
         batch.with_data(numbered(columns)?)
     }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
-use arrow::datatypes::{Field, Schema, SchemaRef};
+use arrow::datatypes::{Field, FieldRef, Schema, SchemaRef};
 use weir_dataflow::types::{LogicalField, LogicalType};
 use weir_dataflow::{Error, Result};
 use weir_proto::v1;
@@ -38,6 +38,8 @@ pub struct BoundCall {
 pub struct Calls {
     pub(super) shape: Shape,
     pub(super) output: SchemaRef,
+    /// Those of the results, if their times are cut to their precision.
+    pub(super) cut_fields: Vec<FieldRef>,
     bound: Vec<BoundCall>,
     columns: Vec<usize>,
     request: SchemaRef,
@@ -51,8 +53,10 @@ impl Calls {
         let added = added.map(|field| Ok((field.name().clone(), logical(field)?)));
         let added = added.collect::<Result<Vec<_>>>()?;
         let mut columns = Vec::new();
+        let cuts_times;
         let (shape, bound) = match kind {
             Kind::PythonCalc(calc) if calc.calls.len() == added.len() => {
+                cuts_times = calc.calls.iter().any(|call| call.cuts_times);
                 let calls = calc.calls.iter().zip(added);
                 let bound =
                     calls.map(|(call, (_, result))| bind(call, result, input, &mut columns));
@@ -60,6 +64,7 @@ impl Calls {
             }
             Kind::PythonCorrelate(correlate) => {
                 let call = correlate.call.as_ref().ok_or_else(invalid)?;
+                cuts_times = call.cuts_times;
                 let result = LogicalField::nullable(LogicalType::Row(added));
                 let outer = correlate.outer;
                 let bound = bind(call, result, input, &mut columns)?;
@@ -71,9 +76,11 @@ impl Calls {
             let data_type = wire_type(input.field(*column).data_type());
             Field::new(column.to_string(), data_type, true)
         });
+        let results = output.fields().iter().skip(input.fields().len());
         Ok(Self {
             shape,
             output: Arc::clone(output),
+            cut_fields: results.filter(|_| cuts_times).cloned().collect(),
             bound,
             request: Arc::new(Schema::new(fields.collect::<Vec<_>>())),
             columns,

@@ -174,11 +174,13 @@ impl Pipeline for PythonOperator {
         let oldest = oldest.ok_or_else(|| invalid("there is no request for it"))?;
         let output = &self.calls.output;
         let failures = Failures::report(&response, &oldest.batch, &self.failed)?;
-        context.out.emit(match self.calls.shape {
+        let results = match self.calls.shape {
             Shape::Scalar if !response.is_last => return Err(invalid("it has several parts")),
             Shape::Scalar => failures.append(&oldest.batch, response.columns.columns(), output)?,
             Shape::Table { outer } => correlate(oldest, &response, &failures, outer, output)?,
-        })?;
+        };
+        let results = weir_dataflow::precision::cut_batch(results, &self.calls.cut_fields)?;
+        context.out.emit(results)?;
         if !response.is_last {
             return Ok(Emitted::Part);
         }

@@ -73,7 +73,7 @@ pub(super) fn with_event_time(
     Ok(extended(input, vec![(time, column)]))
 }
 
-/// Removes the added column at `added` from the result of a window function, and gives `window_time` the type of the timestamp at `place`.
+/// Removes the added column at `added` from the result of a window function, and gives `window_time` the type of the timestamp at `place` if that is finer.
 pub(super) fn without_event_time(
     context: &PlanContext<'_>,
     windowed: RelRef,
@@ -84,7 +84,7 @@ pub(super) fn without_event_time(
     let mut columns = windowed.columns.clone();
     let given = &windowed.columns[place].field;
     if let (Some(time), Some(column)) = (projection.last_mut(), columns.last_mut())
-        && column.field.logical_type != given.logical_type
+        && column.field.logical_type.to_arrow() != given.logical_type.to_arrow()
     {
         let schema = expr_schema(&windowed.columns)?;
         *time = implicit_cast(context, time.clone(), given, &schema)?;

@@ -380,7 +380,12 @@ pub(super) fn check_time_column(
 /// Each row with the window it belongs to, once for each window.
 pub(super) fn assign(input: RelRef, window: Window) -> RelRef {
     let width = input.columns.len();
-    let time_type = input.columns[window.time_column].field.logical_type.clone();
+    // It is the window's last millisecond, whatever precision the rows' time has.
+    let time_type = match &input.columns[window.time_column].field.logical_type {
+        LogicalType::Timestamp(0..3) => LogicalType::Timestamp(3),
+        LogicalType::TimestampLtz(0..3) => LogicalType::TimestampLtz(3),
+        other => other.clone(),
+    };
     let time = input.columns[window.time_column].time;
     let local = matches!(time_type, LogicalType::TimestampLtz(_));
     let by_clock = window.processing_time;

@@ -11,6 +11,7 @@ use crate::rel::expr::{exact, type_of};
 use crate::rel::fold::fold;
 use crate::rel::inputs::{self, replace_inputs};
 use crate::rel::join::Interval;
+use crate::rel::keys::named_type;
 use crate::rel::{Column, Rel, TimeAttribute, expr_schema};
 
 const TIMESTAMPADD: &str = "TIMESTAMPADD";
@@ -23,6 +24,25 @@ struct Bound {
     upper_ms: Option<i64>,
 }
 
+/// The columns of both inputs.
+#[derive(Clone, Copy)]
+struct Sides<'a> {
+    columns: &'a [Column],
+    /// How many are of the left one.
+    width: usize,
+    window_times: [Option<usize>; 2],
+}
+
+impl Sides<'_> {
+    /// Such times make a regular join, whose state and late rows a query must keep. The precision of `window_time` is not declared.
+    fn differ_in_precision(&self, first: usize, second: usize) -> bool {
+        let is_declared = |at: usize| !self.window_times.contains(&Some(at));
+        self.columns[first].field.logical_type != self.columns[second].field.logical_type
+            && is_declared(first)
+            && is_declared(second)
+    }
+}
+
 /// The interval that conditions over left columns ++ right columns set, if it has two ends; with those conditions that say no more than it.
 pub(super) fn interval(
     context: &PlanContext<'_>,
@@ -31,14 +51,20 @@ pub(super) fn interval(
     conditions: &[Expr],
 ) -> Result<Option<(Interval, Vec<Expr>)>> {
     let columns: Vec<Column> = left.columns.iter().chain(&right.columns).cloned().collect();
+    let window_time = |rel: &Rel| rel.window.and_then(|window| window.time);
     let width = left.columns.len();
-    if let Some(found) = find(conditions, &columns, width, |it| !calls_timestampadd(it))? {
+    let sides = Sides {
+        columns: &columns,
+        width,
+        window_times: [window_time(left), window_time(right).map(|at| width + at)],
+    };
+    if let Some(found) = find(conditions, &sides, |it| !calls_timestampadd(it))? {
         return Ok(Some(found));
     }
     if !conditions.iter().any(calls_timestampadd) {
         return Ok(None);
     }
-    Ok(find(conditions, &columns, width, |_| true)?.filter(|_| context.timestampadd.use_bounds()))
+    Ok(find(conditions, &sides, |_| true)?.filter(|_| context.timestampadd.use_bounds()))
 }
 
 fn calls_timestampadd(condition: &Expr) -> bool {
@@ -48,12 +74,12 @@ fn calls_timestampadd(condition: &Expr) -> bool {
 /// [`interval`] from the conditions that pass `counts`.
 fn find(
     conditions: &[Expr],
-    columns: &[Column],
-    width: usize,
+    sides: &Sides<'_>,
     counts: impl Fn(&Expr) -> bool,
 ) -> Result<Option<(Interval, Vec<Expr>)>> {
+    let Sides { columns, width, .. } = *sides;
     let bounds = conditions.iter().map(|condition| match counts(condition) {
-        true => bound(condition, columns, width),
+        true => bound(condition, sides),
         false => Ok(None),
     });
     let bounds = bounds.collect::<Result<Vec<_>>>()?;
@@ -84,14 +110,23 @@ fn find(
     Ok(None)
 }
 
-fn bound(condition: &Expr, columns: &[Column], width: usize) -> Result<Option<Bound>> {
+fn bound(condition: &Expr, sides: &Sides<'_>) -> Result<Option<Bound>> {
+    let Sides { columns, width, .. } = *sides;
     let Expr::BinaryExpr(BinaryExpr { left, op, right }) = condition else {
         return Ok(None);
+    };
+    let (left, right, is_widened) = match (widened(left), widened(right)) {
+        (Some(inner), None) => (inner, &**right, true),
+        (None, Some(inner)) => (&**left, inner, true),
+        _ => (&**left, &**right, false),
     };
     let (Some(ours), Some(theirs)) = (moved_time(left, columns)?, moved_time(right, columns)?)
     else {
         return Ok(None);
     };
+    if is_widened && sides.differ_in_precision(ours.0, theirs.0) {
+        return Ok(None);
+    }
     if columns[ours.0].time != columns[theirs.0].time || (ours.0 < width) == (theirs.0 < width) {
         return Ok(None);
     }
@@ -114,6 +149,21 @@ fn bound(condition: &Expr, columns: &[Column], width: usize) -> Result<Option<Bo
         lower_ms,
         upper_ms,
     }))
+}
+
+/// The operand of a cast that only gives a timestamp its milliseconds.
+fn widened(expr: &Expr) -> Option<&Expr> {
+    let Expr::ScalarFunction(call) = expr else {
+        return None;
+    };
+    let ("__cast", [value, from, to, ..]) = (call.name(), call.args.as_slice()) else {
+        return None;
+    };
+    match (named_type(from)?, named_type(to)?) {
+        (LogicalType::Timestamp(0..3), LogicalType::Timestamp(3))
+        | (LogicalType::TimestampLtz(0..3), LogicalType::TimestampLtz(3)) => Some(value),
+        _ => None,
+    }
 }
 
 /// A time attribute plus or minus constant intervals: which one, and how many milliseconds are added to it.

@@ -3,6 +3,7 @@
 pub(super) mod extract;
 mod round;
 
+use weir_dataflow::precision::has_spare_digits;
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
 
@@ -83,6 +84,7 @@ impl ColumnCall {
             function: Some(self.function.function.clone()),
             arguments: encode::indexes(&self.arguments),
             condition: self.condition.map(encode::index),
+            cuts_times: has_spare_digits(&self.function.result.to_field("")),
         }
     }
 }

@@ -3,9 +3,9 @@
 use datafusion_expr::Expr;
 use weir_common::settings::CDC_EVENTS_DUPLICATE;
 use weir_connectors_api::{ADVANCE_WHEN_QUIET, ConnectorRegistry, Options};
-use weir_dataflow::placeholder;
 use weir_dataflow::schema::encode_schema;
 use weir_dataflow::types::LogicalType;
+use weir_dataflow::{placeholder, precision};
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
 
@@ -99,11 +99,13 @@ fn plain_source(
     read: &[(Column, Option<String>)],
 ) -> Result<v1::Source> {
     let stored = physical_schema(context, table);
+    let read = read_schema(read);
     Ok(v1::Source {
         table: table.name.clone(),
         connector: connector(table)?.to_owned(),
         options: table.options.clone(),
-        read_schema: encode_schema(&read_schema(read)),
+        read_schema: encode_schema(&read),
+        cuts_times: precision::needs_cut(&read),
         primary_key: key_places(table, &stored),
         table_schema: encode_schema(&stored),
         ..Default::default()

@@ -148,7 +148,7 @@ pub(crate) fn preserved_column(mut expr: &Expr) -> Option<usize> {
     }
 }
 
-fn named_type(argument: &Expr) -> Option<LogicalType> {
+pub(crate) fn named_type(argument: &Expr) -> Option<LogicalType> {
     weir_expr::type_text::parse(argument.as_literal()?.try_as_str()??)
 }
 

@@ -8,6 +8,7 @@ mod backfill_plans;
 mod backfills;
 mod call_verdicts;
 mod declared;
+mod digit_verdicts;
 mod expr;
 mod failure;
 mod guards;
