@@ -1,9 +1,11 @@
 //! Runs operators in tests: as one subtask or as several, with restores at other parallelisms.
 
+pub mod conditions;
 pub mod heap;
 mod rows;
 mod specs;
 pub mod timed_join;
+pub mod work;
 
 use arrow::array::UInt32Array;
 use arrow::datatypes::SchemaRef;

@@ -6,10 +6,12 @@ use weir_dataflow::{Batch, Error, Result, RowKind};
 use weir_layout::tables::emits_unmatched;
 use weir_proto::v1::JoinKind;
 
+use crate::join::chunk::Chunk;
 use crate::join::joiner::Rule;
 use crate::join::keys::JoinKeys;
 use crate::join::output::Changes;
-use crate::join::probe::{Chunk, Pairs};
+use crate::join::probe::Pairs;
+use crate::join::search::Wanted;
 use crate::late::LateRows;
 use crate::state::{JoinTable, NONE};
 use crate::window::millis;
@@ -63,6 +65,10 @@ impl Interval {
         Ok(expired.collect())
     }
 
+    fn is_late(&self, chunk: &Chunk, row: usize) -> bool {
+        self.times[row].is_some_and(|time| time < chunk.now_ms)
+    }
+
     /// The last time of a row's partners, if the row has to wait for that.
     fn waits_until(&self, chunk: &Chunk, row: usize) -> Option<i64> {
         let last_ms = self.times[row]?.saturating_add(self.reach_ms[chunk.input]);
@@ -98,6 +104,16 @@ impl Rule for Interval {
         Some(*times.min().unwrap_or(&i64::MAX)..=last_ms)
     }
 
+    fn wanted(&self, chunk: &Chunk, row: usize) -> Wanted {
+        match chunk.input {
+            _ if !self.kind.is_filter() => Wanted::All,
+            0 => Wanted::First,
+            // It is reported if it has no partner at all.
+            _ if self.is_late(chunk, row) => Wanted::UnsettledOrFirst,
+            _ => Wanted::Unsettled,
+        }
+    }
+
     fn apply(
         &self,
         chunk: &mut Chunk,
@@ -120,14 +136,14 @@ impl Rule for Interval {
                 (kind, _) => kind != JoinKind::Anti,
             };
             if is_emitted {
-                changes.put(1, RowKind::Insert, *row, pair);
+                let is_alone = self.kind == JoinKind::Semi && own == 0;
+                changes.put(1, RowKind::Insert, *row, if is_alone { NONE } else { pair });
             }
         }
         if self.kind.is_filter() {
             // Its only partner may have been forgotten, which changes the whole answer.
             let is_missed = |row: &usize| {
-                let is_late = self.times[*row].is_some_and(|time| time < chunk.now_ms);
-                is_late && chunk.matches[*row] == 0 && chunk.slots[*row] != NONE
+                self.is_late(chunk, *row) && chunk.matches[*row] == 0 && chunk.slots[*row] != NONE
             };
             let missed = Vec::from_iter(finished.clone().filter(is_missed));
             self.late[own].at(chunk.batch.data(), &missed, chunk.now_ms);
@@ -139,7 +155,7 @@ impl Rule for Interval {
         }
     }
 
-    fn keep(&self, chunk: &Chunk, keys: &JoinKeys, store: &mut JoinTable) {
+    fn keep(&mut self, chunk: &Chunk, keys: &JoinKeys, store: &mut JoinTable) {
         for (row, encoded) in chunk.encoded.iter().enumerate() {
             let Some(last_ms) = self.waits_until(chunk, row) else {
                 continue;

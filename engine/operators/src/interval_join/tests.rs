@@ -3,11 +3,13 @@ use weir_dataflow::testing::Harness;
 use weir_proto::v1::operator::Kind;
 
 use super::*;
+use crate::testing::conditions::{self, Condition};
 use crate::testing::timed_join::{self, many, rows};
 use crate::testing::{
     Fixture, after_restore, assert_frozen, join_spec, lines, rows_in, short, sorted, stored, time,
 };
 
+mod growth;
 mod model;
 
 /// Partners are from `lower` to `upper` seconds older than the left row.
@@ -30,6 +32,23 @@ fn fixture(kind: JoinKind, lower: i64, upper: i64, memory_bytes: usize) -> Fixtu
         return fixture.with_memory(memory_bytes);
     }
     timed_join::fixture(Kind::IntervalJoin(spec), memory_bytes)
+}
+
+/// The same for the rows of [`conditions`].
+fn with_condition(kind: JoinKind, (lower, upper): (i64, i64), condition: Condition) -> Fixture {
+    let spec = v1::IntervalJoin {
+        join: Some(v1::Join {
+            condition: condition.stored(),
+            ..join_spec(kind, false)
+        }),
+        left_time: 3,
+        right_time: 3,
+        lower_ms: lower * 1000,
+        upper_ms: upper * 1000,
+        processing_time: false,
+    };
+    let inputs = [conditions::side(), conditions::side()];
+    Fixture::new(Kind::IntervalJoin(spec), &inputs, conditions::output(kind))
 }
 
 /// As [`timed_join::script`], with each step's rows sorted and without `+I`.

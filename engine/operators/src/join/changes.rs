@@ -7,12 +7,18 @@ use weir_dataflow::{Result, RowKind};
 use weir_layout::tables::{preserves, tracks_matches};
 use weir_proto::v1::JoinKind;
 
+use super::chunk::Chunk;
 use super::joiner::Rule;
 use super::keys::JoinKeys;
 use super::output::Changes;
 use super::presence::Presence;
-use super::probe::{Chunk, Pairs};
+use super::probe::Pairs;
+use super::review::Review;
+use super::search::{Renewal, Wanted};
 use crate::state::{JoinTable, NONE};
+
+/// The match count of a row that has lost all partners that it has counted, and is in the result as before until its review.
+const IN_DOUBT: u32 = u32::MAX;
 
 /// The rule of a regular join. Only an inner join can have more than two inputs.
 pub struct Regular {
@@ -20,6 +26,11 @@ pub struct Regular {
     /// A row that may still get a partner is not emitted alone.
     pub holds_unmatched: bool,
     pub presence: Option<Presence>,
+    /// A semi or anti join stops at a left row's first partner, so its match count only tells whether it has any.
+    pub stops_early: bool,
+    pub renewal: Option<Renewal>,
+    /// If set, it decides when a left row has lost its last partner.
+    pub review: Option<Review>,
 }
 
 fn sign(comes: bool) -> RowKind {
@@ -44,6 +55,16 @@ impl Rule for Regular {
             presence.count(chunk, &mut store.sides[1]);
         }
         Ok(())
+    }
+
+    fn wanted(&self, chunk: &Chunk, row: usize) -> Wanted {
+        if !self.stops_early {
+            Wanted::All
+        } else if chunk.input == 0 || chunk.batch.kind(row).is_retraction() {
+            Wanted::First
+        } else {
+            Wanted::Unsettled
+        }
     }
 
     fn apply(
@@ -74,9 +95,11 @@ impl Rule for Regular {
                 let before = store.sides[other].matches(entry);
                 let matches = match &self.presence {
                     Some(presence) => presence.counts[row],
-                    None => before.saturating_add_signed(if comes { 1 } else { -1 }),
+                    None => self.counted(before, comes),
                 };
-                store.set_matches(other, entry, matches, chunk.now_ms);
+                let now_ms = chunk.now_ms;
+                let touched_ms = self.renewal.map_or(now_ms, |renewal| renewal.stamp(now_ms));
+                store.set_matches(other, entry, matches, touched_ms);
                 (before == 0) != (matches == 0)
             };
             self.pair(chunk, row, is_turn, put);
@@ -84,7 +107,7 @@ impl Rule for Regular {
         (next..finished.end).for_each(|row| self.finish(chunk, row, changes));
     }
 
-    fn keep(&self, chunk: &Chunk, _: &JoinKeys, store: &mut JoinTable) {
+    fn keep(&mut self, chunk: &Chunk, _: &JoinKeys, store: &mut JoinTable) {
         let (input, now_ms) = (chunk.input, chunk.now_ms);
         for (row, (slot, encoded)) in chunk.slots.iter().zip(chunk.encoded.iter()).enumerate() {
             match chunk.batch.kind(row).is_retraction() {
@@ -93,10 +116,39 @@ impl Rule for Regular {
                 false => store.insert(input, *slot, encoded, chunk.matches[row], now_ms),
             }
         }
+        if let Some(review) = self.review.as_mut().filter(|_| input == 1) {
+            for (row, slot) in chunk.slots.iter().enumerate() {
+                if chunk.batch.kind(row).is_retraction() && chunk.matches[row] > 0 {
+                    review.add(store.key(*slot), chunk.encoded.get(row));
+                }
+            }
+        }
     }
 }
 
 impl Regular {
+    /// The rule of a join that counts all partners.
+    pub fn new(kind: JoinKind) -> Self {
+        Self {
+            kind,
+            holds_unmatched: false,
+            presence: None,
+            stops_early: false,
+            renewal: None,
+            review: None,
+        }
+    }
+
+    /// A row's match count after a partner has come or gone.
+    #[inline]
+    fn counted(&self, before: u32, comes: bool) -> u32 {
+        match (before, comes) {
+            (IN_DOUBT, true) if self.review.is_some() => 1,
+            (1 | IN_DOUBT, false) if self.review.is_some() => IN_DOUBT,
+            _ => before.saturating_add_signed(if comes { 1 } else { -1 }),
+        }
+    }
+
     /// Calls `put` with the kind and the row of each change that a pair causes. `is_turn` counts the match for the partner.
     #[inline]
     fn pair(

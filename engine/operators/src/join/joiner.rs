@@ -11,10 +11,13 @@ use weir_dataflow::{Batch, Error, OpenContext, Result, RowKind};
 use weir_layout::tables::JoinSide;
 use weir_proto::v1;
 
+use super::chunk::Chunk;
+use super::comparison::Comparison;
 use super::keys::JoinKeys;
 use super::output::Changes;
 use super::primary_key::PrimaryKey;
-use super::probe::{Chunk, Condition, Pairs};
+use super::probe::{Condition, Pairs};
+use super::search::{Search, Wanted};
 use crate::page::Page;
 use crate::state::{Context, JoinTable, Pages, State, Ttl};
 
@@ -22,6 +25,11 @@ use crate::state::{Context, JoinTable, Pages, State, Ttl};
 const FREE_STEPS: usize = 5;
 /// Steps after which a call returns, so that the slot's other subtasks get their turn.
 const MOST_STEPS: usize = 256;
+
+/// Whether a call that has taken so many steps may take another.
+pub fn may_go_on(steps: usize, context: &mut Context<'_>) -> Result<bool> {
+    Ok(steps < FREE_STEPS || (steps < MOST_STEPS && context.out.has_room()?))
+}
 
 /// What distinguishes a kind of join.
 pub trait Rule {
@@ -35,6 +43,9 @@ pub trait Rule {
         None
     }
 
+    /// The partners that a row of the chunk has to meet.
+    fn wanted(&self, chunk: &Chunk, row: usize) -> Wanted;
+
     /// Adds the effect of some pairs to `changes`, and to the match counts. The rows `finished` have no pairs after these.
     fn apply(
         &self,
@@ -45,7 +56,7 @@ pub trait Rule {
     );
 
     /// Stores the rows of a joined chunk.
-    fn keep(&self, chunk: &Chunk, keys: &JoinKeys, store: &mut JoinTable);
+    fn keep(&mut self, chunk: &Chunk, keys: &JoinKeys, store: &mut JoinTable);
 }
 
 /// An input of a join.
@@ -64,6 +75,7 @@ pub struct Joiner<R> {
     pub rule: R,
     pub store: JoinTable,
     pub output: SchemaRef,
+    pub search: Search,
     keys: JoinKeys,
     primary_keys: Vec<Option<PrimaryKey>>,
     condition: Option<Condition>,
@@ -104,6 +116,7 @@ impl<R: Rule> Joiner<R> {
             keys: JoinKeys::new(sides, null_safe)?,
             primary_keys,
             condition: Condition::new(condition, schemas, &context.info)?,
+            search: Search::new(Comparison::find(condition, schemas)?, condition.is_some()),
             waiting: None,
             chunk_rows: usize::MAX,
             chunk: None,
@@ -118,6 +131,14 @@ impl<R: Rule> Joiner<R> {
     pub fn storing_nulls(mut self, input: Option<usize>) -> Self {
         self.keys.storing_nulls = input;
         self
+    }
+
+    /// Whether a pair can fail although the compared values of both its rows can be computed.
+    pub fn can_fail_unseen(&self) -> bool {
+        match &self.search.comparison {
+            Some(comparison) => comparison.rest_can_fail,
+            None => self.condition.iter().any(Condition::can_fail),
+        }
     }
 
     /// Starts to join a batch. If that leaves [more](Self::has_more), [`Self::resume`] must finish it before anything else happens.
@@ -135,10 +156,9 @@ impl<R: Rule> Joiner<R> {
     }
 
     pub fn resume(&mut self, context: &mut Context<'_>) -> Result<()> {
-        for step in 0..MOST_STEPS {
-            if !self.has_more() || (step >= FREE_STEPS && !context.out.has_room()?) {
-                break;
-            }
+        let mut step = 0;
+        while self.has_more() && may_go_on(step, context)? {
+            step += 1;
             self.chunk = match self.chunk.take() {
                 None => self.open(&mut context.state)?,
                 Some(chunk) if self.changes.is_empty() && self.pairs.rows.is_empty() => {
@@ -180,6 +200,7 @@ impl<R: Rule> Joiner<R> {
             key.resolve(&mut chunk, side, &self.keys.stored_nulls)?;
         }
         chunk.matches = vec![0; chunk.slots.len()];
+        self.search.start_chunk();
         self.rule.start(&mut chunk, &mut self.store)?;
         let (store, span) = (&mut self.store, self.rule.span(0..chunk.slots.len()));
         let stopped = store.load_span(|it| it != input, &chunk.slots, span, state)?;
@@ -231,8 +252,18 @@ impl<R: Rule> Joiner<R> {
     /// The next part of the chunk's result.
     fn join_part(&mut self, chunk: &mut Chunk, page: Page) -> Result<Option<Batch>> {
         let (rule, store, pairs) = (&self.rule, &mut self.store, &mut self.pairs);
-        if self.changes.is_empty() {
-            pairs.find(chunk, &mut store.sides, page, |row| rule.span(row..row + 1));
+        let (mut room, mut goes_on) = (page, self.changes.is_empty());
+        while goes_on {
+            let span = |row: usize| rule.span(row..row + 1);
+            let wanted = |row: usize| rule.wanted(chunk, row);
+            pairs.find(
+                chunk,
+                &mut store.sides,
+                &mut room,
+                &mut self.search,
+                span,
+                wanted,
+            )?;
             if let Some(condition) = &self.condition {
                 pairs.test(condition, chunk, &store.sides)?;
             }
@@ -242,6 +273,8 @@ impl<R: Rule> Joiner<R> {
             }
             let finished = first..chunk.finished;
             rule.apply(chunk, (pairs, finished), store, &mut self.changes);
+            // Only a semi or anti join leaves a search unfinished, and the changes of its left rows do not refer to the pairs.
+            goes_on = self.search.is_unfinished() && chunk.input == 0 && !room.is_full();
         }
         self.changes
             .take(chunk, pairs, &store.sides, &self.output, page)
@@ -256,7 +289,8 @@ impl<R: Rule> Joiner<R> {
                 self.keys.locate(&mut chunk, &mut self.store)?;
                 pages.advance();
                 let slot = chunk.slots[row];
-                self.store.load_pages((input, slot), pages, state)?;
+                self.store
+                    .load_pages((|other| other != input, slot), pages, state)?;
                 self.pairs.rows = row..row + 1;
                 self.store.pin();
                 return Ok(Some(chunk));

@@ -4,7 +4,7 @@ use weir_dataflow::Result;
 use weir_dataflow::key::{EncodedKeys, KeyEncoder};
 use weir_layout::tables::JoinSide;
 
-use super::probe::Chunk;
+use super::chunk::Chunk;
 use crate::input::null_rows;
 use crate::state::{JoinTable, NONE};
 

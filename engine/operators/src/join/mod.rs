@@ -6,15 +6,20 @@
 //! so rows with one are not kept. As in Flink, updates go on as `-U` and `+U`, but of an outer join mostly as `-D` and `+I`.
 
 pub(crate) mod changes;
+pub(crate) mod chunk;
+mod comparison;
 pub(crate) mod joiner;
 pub(crate) mod keys;
 pub(crate) mod output;
 mod presence;
 mod primary_key;
 pub(crate) mod probe;
+mod review;
+pub(crate) mod schemas;
+pub(crate) mod search;
 
 use arrow::array::new_null_array;
-use weir_dataflow::{Batch, OpenContext, Result, StateTable};
+use weir_dataflow::{Batch, OpenContext, Result, RowKind, StateTable};
 use weir_layout::tables::{self, Declare, JoinSide};
 use weir_proto::v1;
 use weir_proto::v1::JoinKind;
@@ -24,6 +29,8 @@ use crate::state::{Context, KeyedOperator, Pass, State, Table, Ttl, rows_of};
 use changes::Regular;
 use joiner::{Input, Joiner};
 use presence::Presence;
+use review::Review;
+use search::Renewal;
 
 /// See [`v1::Join`].
 pub struct Join {
@@ -40,6 +47,49 @@ fn inputs(spec: &v1::Join, now_ms: i64) -> [Input<'_>; 2] {
         forwards_unknown: [spec.left_forwards_unknown, spec.right_forwards_unknown][input],
         is_captured: [spec.left_captured, spec.right_captured][input],
     })
+}
+
+/// Lets a semi or anti join do without exact match counts, where that is possible.
+fn stop_at_first_partner(spec: &v1::Join, joiner: &mut Joiner<Regular>) {
+    if !spec.right_retracts {
+        // The retraction of a row must meet the same failing pairs as the row did.
+        joiner.rule.stops_early = !spec.left_retracts || !joiner.can_fail_unseen();
+        return;
+    }
+    let Joiner { rule, search, .. } = joiner;
+    let comparison = search.comparison.as_ref();
+    let Some(comparison) = comparison.filter(|it| it.is_whole && it.all_columns() == 1) else {
+        return;
+    };
+    search.notes_loose_values = comparison.is_equality() && comparison.null_matches;
+    rule.review = Some(Review::new(match spec.kind() {
+        JoinKind::Semi => RowKind::Delete,
+        _ => RowKind::Insert,
+    }));
+    rule.stops_early = spec.skips_further_partners;
+    // A left row must outlive the retraction of its last partner.
+    rule.renewal = Renewal::new(spec.left_ttl_ms).filter(|_| rule.stops_early);
+    search.renewal = rule.renewal;
+}
+
+impl Join {
+    /// Reviews the retractions of a batch, once all of it is joined.
+    fn review(&mut self, context: &mut Context<'_>) -> Result<()> {
+        if self.joiner.has_more() {
+            return Ok(());
+        }
+        let Joiner {
+            rule,
+            store,
+            search,
+            output,
+            ..
+        } = &mut self.joiner;
+        match &mut rule.review {
+            Some(review) => review.resume((store, &*search, &*output), context),
+            None => Ok(()),
+        }
+    }
 }
 
 impl KeyedOperator for Join {
@@ -59,11 +109,14 @@ impl KeyedOperator for Join {
         let condition = (&spec.null_safe[..], spec.condition.as_ref());
         let [_, right] = schemas(context)?;
         let rule = Regular {
-            kind: spec.kind(),
             holds_unmatched: spec.holds_output,
             presence: Presence::of(spec, right),
+            ..Regular::new(spec.kind())
         };
-        let joiner = Joiner::new(rule, &sides, &inputs, condition, context)?;
+        let mut joiner = Joiner::new(rule, &sides, &inputs, condition, context)?;
+        if spec.kind().is_filter() && joiner.rule.presence.is_none() {
+            stop_at_first_partner(spec, &mut joiner);
+        }
         let preserved = usize::from(spec.kind() == JoinKind::Right);
         Ok(Self {
             joiner: joiner.storing_nulls(spec.stores_null_keys.then_some(preserved)),
@@ -100,15 +153,17 @@ impl KeyedOperator for Join {
     }
 
     fn process(&mut self, input: usize, batch: Batch, context: &mut Context<'_>) -> Result<()> {
-        self.joiner.push((input, batch, context.now_ms), context)
+        self.joiner.push((input, batch, context.now_ms), context)?;
+        self.review(context)
     }
 
     fn has_more(&self) -> bool {
-        self.joiner.has_more()
+        self.joiner.has_more() || self.joiner.rule.review.iter().any(Review::has_more)
     }
 
     fn emit_more(&mut self, context: &mut Context<'_>) -> Result<()> {
-        self.joiner.resume(context)
+        self.joiner.resume(context)?;
+        self.review(context)
     }
 }
 

@@ -6,7 +6,8 @@ use arrow::array::{ArrayRef, RecordBatch, UInt32Array};
 use arrow::datatypes::SchemaRef;
 use weir_dataflow::{Batch, Result, RowKind};
 
-use super::probe::{Chunk, Pairs, decode, take_all};
+use super::chunk::Chunk;
+use super::probe::{Pairs, decode, take_all};
 use crate::page::Page;
 use crate::state::{NONE, Side, rows_of};
 

@@ -4,7 +4,7 @@ use ahash::AHashMap;
 use arrow::datatypes::Schema;
 use weir_proto::{EXISTS_COLUMN, v1};
 
-use super::probe::Chunk;
+use super::chunk::Chunk;
 use crate::state::{NONE, Side};
 
 /// Counts the right rows of each key.

@@ -14,8 +14,9 @@ use weir_dataflow::key::KeyEncoder;
 use weir_dataflow::{Batch, Result, RowKind};
 use weir_layout::tables::Columns;
 
+use super::chunk::Chunk;
 use super::joiner::Input;
-use super::probe::{Chunk, decode};
+use super::probe::decode;
 use crate::changelog_normalize::events::fill_placeholders;
 use crate::input::indexes;
 use crate::state::{JoinTable, NONE, Side, State, rows_of};

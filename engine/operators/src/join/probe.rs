@@ -5,34 +5,19 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, NullArray, UInt32Array};
 use arrow::compute::{take, take_arrays};
-use arrow::datatypes::{DataType, Field, Fields, Schema, SchemaRef};
+use arrow::datatypes::SchemaRef;
 use datafusion_physical_expr::PhysicalExpr;
 use datafusion_physical_expr::utils::collect_columns;
-use weir_dataflow::key::EncodedKeys;
-use weir_dataflow::{Batch, OperatorInfo, Result, RowKind};
+use weir_dataflow::{OperatorInfo, Result, RowKind};
 use weir_proto::v1;
 
+use super::chunk::Chunk;
+use super::schemas::{joined_schema, only_used};
+use super::search::{Probe, Search, Wanted};
 use crate::failed_rows::FailedRows;
 use crate::holding::Change;
 use crate::page::Page;
 use crate::state::{NONE, Side, rows_of};
-
-/// Rows of one input that are joined together.
-pub struct Chunk {
-    pub input: usize,
-    pub batch: Batch,
-    pub encoded: EncodedKeys,
-    /// The slot of each row's join key; [`NONE`] for a key that equals nothing.
-    pub slots: Vec<u32>,
-    /// Rows that are stored without meeting partners, with their slots. Until then, they have [`NONE`] in `slots`.
-    pub unpaired: Vec<(usize, u32)>,
-    /// The number of partners that each row has met so far.
-    pub matches: Vec<u32>,
-    /// The rows before this one have met all their partners.
-    pub finished: usize,
-    /// The time for TTLs.
-    pub now_ms: i64,
-}
 
 /// The part of the join condition that the keys do not cover.
 pub struct Condition {
@@ -60,12 +45,7 @@ impl Condition {
             failed.diverts_final_rows() || columns.iter().any(|column| column.index() == index)
         };
         let used: Vec<bool> = (0..joined.fields().len()).map(is_used).collect();
-        let fields = joined.fields().iter().zip(&used);
-        let fields = fields.map(|(field, used)| match used {
-            true => Arc::clone(field),
-            false => Arc::new(Field::new(field.name(), DataType::Null, true)),
-        });
-        let schema = Arc::new(Schema::new(fields.collect::<Fields>()));
+        let schema = only_used(&joined, &used);
         Ok(Some(Self {
             expr,
             used,
@@ -73,12 +53,10 @@ impl Condition {
             failed,
         }))
     }
-}
 
-/// The columns of all inputs.
-pub fn joined_schema(inputs: &[SchemaRef]) -> SchemaRef {
-    let fields = inputs.iter().flat_map(|input| input.fields());
-    Arc::new(Schema::new(Fields::from_iter(fields.cloned())))
+    pub fn can_fail(&self) -> bool {
+        weir_expr::can_fail(&self.expr)
+    }
 }
 
 /// Some pairs of a chunk, in the order of its rows. In a join of more than two inputs, a pair has a member from each.
@@ -103,57 +81,66 @@ impl Pairs {
         }
     }
 
-    /// Replaces the pairs by the next page of them. `span` gives the times of a row's partners, if these are limited.
+    /// Replaces the pairs by the next ones, up to the end of the page or of an [unfinished](Search::is_unfinished) search. `span`
+    /// gives the times of a row's partners, if these are limited.
     pub fn find(
         &mut self,
         chunk: &Chunk,
         sides: &mut [Side],
-        mut page: Page,
+        page: &mut Page,
+        search: &mut Search,
         span: impl Fn(usize) -> Option<RangeInclusive<i64>>,
-    ) {
+        wanted: impl Fn(usize) -> Wanted,
+    ) -> Result<()> {
         self.members.iter_mut().for_each(Vec::clear);
         for row in self.rows.clone() {
             // A sink combines the two rows of an update only if they are in one batch.
             if page.is_full()
                 && (self.is_within_row || chunk.batch.kind(row) != RowKind::UpdateAfter)
             {
-                return;
+                return Ok(());
             }
-            self.is_within_row = self.is_within_row || self.start_row(chunk, row, sides, &span);
+            if !self.is_within_row && chunk.slots[row] != NONE {
+                let span = span(row);
+                let probe = Probe { chunk, row, span };
+                self.is_within_row = self.start_row(&probe, sides, search, || wanted(row))?;
+            }
             while self.is_within_row {
                 self.is_within_row = self.push_next();
                 page.add(1, self.bytes(self.members[0].len() - 1, chunk, sides));
                 if page.is_full() && self.is_within_row {
-                    return;
+                    return Ok(());
                 }
+            }
+            if search.is_unfinished() {
+                return Ok(());
             }
             self.rows.start += 1;
         }
+        Ok(())
     }
 
-    /// Collects the candidates of a row. Returns whether every input has some.
+    /// Collects the next candidates of a row. Returns whether every input has some.
+    #[inline]
     fn start_row(
         &mut self,
-        chunk: &Chunk,
-        row: usize,
+        probe: &Probe<'_>,
         sides: &mut [Side],
-        span: impl Fn(usize) -> Option<RangeInclusive<i64>>,
-    ) -> bool {
-        let mut inputs = self.candidates.iter_mut().zip(sides).enumerate();
-        chunk.slots[row] != NONE
-            && inputs.all(|(input, ((candidates, _), side))| {
-                candidates.clear();
-                if input == chunk.input {
-                    candidates.push(row as u32);
-                    return true;
-                }
-                let (slot, now_ms) = (chunk.slots[row], chunk.now_ms);
-                match span(row) {
-                    Some(span) => side.of_span(slot, now_ms, &span, candidates),
-                    None => side.of_key(slot, now_ms, |entry, _| candidates.push(entry)),
-                }
-                !candidates.is_empty()
-            })
+        search: &mut Search,
+        wanted: impl Fn() -> Wanted,
+    ) -> Result<bool> {
+        for (input, ((candidates, _), side)) in self.candidates.iter_mut().zip(sides).enumerate() {
+            candidates.clear();
+            if input == probe.chunk.input {
+                candidates.push(probe.row as u32);
+                continue;
+            }
+            search.find(probe, side, &wanted, candidates)?;
+            if candidates.is_empty() {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     /// Adds the next combination of candidates; the last input's change first. Returns whether more are left.

@@ -335,6 +335,7 @@ fn a_key_beyond_the_budget_and_copies_of_a_row_come_in_small_batches() {
 }
 
 mod captured;
+mod growth;
 mod model;
 mod primary_key;
 mod time_to_live;

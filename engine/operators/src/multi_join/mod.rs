@@ -36,11 +36,7 @@ impl KeyedOperator for MultiJoin {
             is_captured: false,
         });
         let inputs = inputs.collect::<Vec<_>>();
-        let rule = Regular {
-            kind: v1::JoinKind::Inner,
-            holds_unmatched: false,
-            presence: None,
-        };
+        let rule = Regular::new(v1::JoinKind::Inner);
         let condition = (&spec.null_safe[..], spec.condition.as_ref());
         Joiner::new(rule, &sides, &inputs, condition, context).map(Self)
     }

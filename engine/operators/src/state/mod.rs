@@ -44,7 +44,9 @@ pub use dirty::DirtySet;
 pub use expiry::Ttl;
 pub use filter::KeyFilter;
 pub use held::Pass;
-pub use join::{Due, JoinTable, NONE, Pages, Side};
+pub use join::{
+    Due, JoinTable, MOST_UNSORTED, NONE, NULL_CELL, Pages, Places, Side, Standing, Value,
+};
 pub use keys::BatchKeys;
 pub use operator::{Context, Keyed, KeyedOperator, TimerSource};
 pub use rows::{RowCodec, RowId, RowTable, rows_of};

@@ -14,7 +14,8 @@ use crate::calc::decode_optional;
 use crate::failed_rows::FailedRows;
 use crate::holding::Change;
 use crate::input::{check_kinds, invalid_spec, schemas};
-use crate::join::probe::{joined_schema, take_all};
+use crate::join::probe::take_all;
+use crate::join::schemas::joined_schema;
 use crate::state::{RowId, RowTable, rows_of};
 
 /// The join's keys and kind, if they are valid.

@@ -20,12 +20,13 @@ use weir_proto::v1::JoinKind;
 use crate::calc::decode_optional;
 use crate::failed_rows::FailedRows;
 use crate::input::{indexes, null_rows, schemas};
-use crate::join::probe::joined_schema;
+use crate::join::schemas::joined_schema;
 use crate::key_table::KeyTable;
 use crate::page::Page;
 use crate::state::{RowPage, rows_of};
 
 const NO_ROW: u32 = u32::MAX;
+const FIRST_ROUND: usize = 32;
 
 /// Joins two batches.
 pub struct PairJoiner {
@@ -60,6 +61,8 @@ struct Left {
     partners: Vec<u32>,
     /// The first row that may have one.
     row: usize,
+    /// In a semi or anti join: the partners of that row that have been tested.
+    tested: usize,
 }
 
 /// A page of right rows, with a list of rows for each key.
@@ -162,6 +165,7 @@ impl PairJoiner {
             sizes: row_bytes(page.rows.columns(), page.rows.num_rows()),
             page,
             row: 0,
+            tested: 0,
         })
     }
 
@@ -177,14 +181,25 @@ impl PairJoiner {
         while !page.is_full()
             && let Some(partner) = left.partners.get_mut(left.row)
         {
-            if *partner == NO_ROW {
+            let is_filter = self.kind.is_filter();
+            if *partner == NO_ROW || (is_filter && left_matched.get_bit(left.row)) {
                 left.row += 1;
+                left.tested = 0;
+                continue;
+            }
+            if is_filter && self.condition.is_none() {
+                left_matched.set_bit(left.row, true);
                 continue;
             }
             page.add(1, left.sizes[left.row] + right.sizes[*partner as usize]);
             lefts.push(left.row as u32);
             rights.push(*partner);
             *partner = right.next[*partner as usize];
+            left.tested += 1;
+            // The first partner settles the row, so its pairs are tested in growing rounds.
+            if is_filter && left.tested >= FIRST_ROUND && left.tested.is_power_of_two() {
+                break;
+            }
         }
         if lefts.is_empty() {
             return Ok(());

@@ -149,3 +149,23 @@ fn rows_and_firings_behind_a_barrier_are_not_in_its_snapshot() {
     ];
     assert_frozen(&fixture(v1::JoinKind::Full), &before, &behind);
 }
+
+#[test]
+fn a_semi_join_with_a_condition_finds_a_late_partner_among_many() {
+    use datafusion_physical_expr::expressions::{BinaryExpr, Column};
+    let column = |index: usize| std::sync::Arc::new(Column::new("v", index));
+    let equal = BinaryExpr::new(column(1), datafusion_expr::Operator::Eq, column(5));
+    let condition = weir_expr::codec::encode(&(std::sync::Arc::new(equal) as _), "l.v = r.v");
+    let spec = v1::WindowJoin {
+        condition: Some(condition.unwrap()),
+        ..window_join_spec(v1::JoinKind::Semi, 2, 3)
+    };
+    let mut harness = Fixture::new(Kind::WindowJoin(spec), &[side(), side()], side()).open();
+    let numbered = |numbers: Vec<i32>| rows(&lines(numbers, |number| format!("1 {number} 0")));
+    harness
+        .push(0, numbered(vec![0, 31, 32, 500, 199]))
+        .unwrap();
+    harness.push(1, numbered((0..200).collect())).unwrap();
+    let found = short(rows_until(&mut harness, 1000));
+    assert_eq!(found, ["1 0 0 1", "1 31 0 1", "1 32 0 1", "1 199 0 1"]);
+}

@@ -4,7 +4,8 @@ use proptest::prelude::*;
 use weir_layout::tables::preserves;
 
 use super::*;
-use crate::testing::cell;
+use crate::testing::conditions::{self, Condition, KINDS, any_row};
+use crate::testing::{cell, parse};
 
 /// Input, key and second.
 type Row = (usize, Option<i64>, i64);
@@ -44,6 +45,38 @@ fn joined(kind: JoinKind, (lower, upper): (i64, i64), rows: &[Row]) -> Vec<Strin
 }
 
 proptest! {
+    #[test]
+    fn sorted_keys_give_the_join_by_definition(
+        steps in prop::collection::vec((0usize..2, prop::collection::vec(any_row(20), 1..7)), 0..16),
+        condition in Condition::any(),
+        (lower, width) in (-8i64..4, 0i64..12),
+        memory in prop::sample::select(vec![MEMORY, MEMORY, MEMORY, 6000, 0]),
+        restores in 3usize..30,
+    ) {
+        for kind in KINDS {
+            let fixture = with_condition(kind, (lower, lower + width), condition).with_memory(memory);
+            let mut harness = fixture.open();
+            let mut sides = [Vec::new(), Vec::new()];
+            let mut result = Vec::new();
+            for (number, (input, rows)) in (1usize..).zip(&steps) {
+                sides[*input].extend_from_slice(rows);
+                harness.push(*input, parse(&conditions::side(), &lines(rows, conditions::Row::text))).unwrap();
+                harness.finish_batch().unwrap();
+                let next = steps[number..].iter().flat_map(|step| &step.1).map(|row| row.ts).min();
+                harness.watermark(next.unwrap_or(100) * 1000 - 1).unwrap();
+                result.extend(harness.rows().unwrap());
+                if number.is_multiple_of(restores) {
+                    harness = fixture.restore(&harness.snapshot().unwrap());
+                }
+            }
+            let result = sorted(result.iter().map(|row| row.replace("+I ", "")).collect());
+            let expected = conditions::joined(kind, &sides, |left, right| {
+                (lower..=lower + width).contains(&(left.ts - right.ts)) && condition.holds(left, right)
+            });
+            prop_assert_eq!(result, expected, "{:?}", kind);
+        }
+    }
+
     #[test]
     fn every_row_meets_its_partners_once(
         steps in prop::collection::vec((0usize..2, prop::option::weighted(0.9, 0i64..3), 0i64..20), 0..40),

@@ -6,6 +6,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::testing::cell;
+use crate::testing::conditions::{self, Condition, KINDS, any_row};
 
 type Row = (Option<i64>, u8);
 
@@ -64,7 +65,70 @@ fn condition() -> v1::Expr {
     weir_expr::codec::encode(&(Arc::new(expr) as _), "l.v <= r.v").unwrap()
 }
 
+/// A batch of an input. A row with an index retracts the stored row at that place instead, if the input has updates.
+type Step = (usize, Vec<(conditions::Row, Option<prop::sample::Index>)>);
+
+fn batches() -> impl Strategy<Value = Vec<Step>> {
+    let change = (
+        any_row(1),
+        prop::option::weighted(0.45, any::<prop::sample::Index>()),
+    );
+    prop::collection::vec((0usize..2, prop::collection::vec(change, 1..7)), 0..24)
+}
+
 proptest! {
+    #[test]
+    fn sorted_keys_give_the_join_by_definition(
+        steps in batches(),
+        condition in Condition::any(),
+        retracts in [prop::bool::weighted(0.7), prop::bool::weighted(0.7)],
+        memory in prop::sample::select(vec![MEMORY, MEMORY, MEMORY, 6000, 0]),
+        left_ttl_ms in prop::sample::select(vec![0u64, 800]),
+        restores in 3usize..40,
+    ) {
+        for kind in KINDS {
+            // The state must also suit a plan of the previous release, which counts all partners.
+            let fixture = |skips_further_partners| {
+                let spec = v1::Join {
+                    condition: condition.stored(),
+                    left_retracts: retracts[0],
+                    right_retracts: retracts[1],
+                    skips_further_partners,
+                    left_ttl_ms,
+                    ..spec(kind, false)
+                };
+                let inputs = [conditions::side(), conditions::side()];
+                Fixture::new(Kind::Join(spec), &inputs, conditions::output(kind)).with_memory(memory)
+            };
+            let mut harness = fixture(true).open();
+            let mut sides = [Vec::new(), Vec::new()];
+            let mut result = Vec::new();
+            for (number, (input, changes)) in (1usize..).zip(&steps) {
+                let side: &mut Vec<conditions::Row> = &mut sides[*input];
+                let text = lines(changes, |(row, gone)| match gone {
+                    Some(at) if retracts[*input] && !side.is_empty() => {
+                        let at = at.index(side.len());
+                        format!("-D {}", side.swap_remove(at).text())
+                    }
+                    _ => {
+                        side.push(*row);
+                        row.text()
+                    }
+                });
+                harness.tick(30 * number as i64).unwrap();
+                harness.push(*input, parse(&conditions::side(), &text)).unwrap();
+                harness.finish_batch().unwrap();
+                fold(&mut result, harness.rows().unwrap());
+                result.sort();
+                let expected = conditions::joined(kind, &sides, |left, right| condition.holds(left, right));
+                prop_assert_eq!(&result, &expected, "{:?} at step {}", kind, number);
+                if number.is_multiple_of(restores) {
+                    harness = fixture((number / restores).is_multiple_of(2)).restore(&harness.snapshot().unwrap());
+                }
+            }
+        }
+    }
+
     #[test]
     fn the_changelog_folds_to_the_join(steps in steps(), batches in 1usize..6, spills in any::<bool>(), tests in any::<bool>()) {
         for kind in [JoinKind::Inner, JoinKind::Left, JoinKind::Right, JoinKind::Full, JoinKind::Semi, JoinKind::Anti] {

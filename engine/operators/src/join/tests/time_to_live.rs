@@ -1,6 +1,9 @@
 //! Rows live for as long as they must, also over a restore.
 
+use datafusion_expr::Operator;
+
 use super::*;
+use crate::testing::conditions::{self, Condition, Row};
 
 /// The search for expired rows has been through all key groups of both inputs.
 const TICKS_OF_A_SEARCH: usize = 256;
@@ -50,4 +53,31 @@ fn repeated_keys_of_a_subquery_renew_their_rows() {
     assert!(changes_at(900, 1, parse(&keys, "1\n1\n2\n2")).is_empty());
     let retractions = parse(&keys, &"-D 1\n-D 2\n".repeat(3));
     assert_eq!(changes_at(1800, 1, retractions), ["-D 1 a", "-D 2 b"]);
+}
+
+#[test]
+fn further_partners_renew_the_rows_of_a_sorted_key() {
+    let spec = v1::Join {
+        condition: Condition::Integers(Operator::Lt).stored(),
+        skips_further_partners: true,
+        left_ttl_ms: 1000,
+        ..spec(JoinKind::Semi, true)
+    };
+    let side = conditions::side();
+    let inputs = [side.clone(), side.clone()];
+    let mut harness = Fixture::new(Kind::Join(spec), &inputs, side.clone()).open();
+    let mut changes_at = |now_ms, input, kind: &str, numbers: &[i64]| {
+        harness.tick(now_ms).unwrap();
+        let line = |number: &i64| format!("{kind} {}", Row::of(Some(*number)).text());
+        harness
+            .push(input, parse(&side, &lines(numbers, line)))
+            .unwrap();
+        harness.finish_batch().unwrap();
+        harness.rows().unwrap().len()
+    };
+    assert_eq!(changes_at(0, 0, "+I", &[1, 2, 3, 4, 5, 6]), 0);
+    assert_eq!(changes_at(0, 1, "+I", &[7, 7, 7, 7]), 6);
+    assert_eq!(changes_at(900, 1, "+I", &[5]), 0);
+    // The rows 5 and 6 have had no further partner, and have expired.
+    assert_eq!(changes_at(1800, 1, "-D", &[7, 7, 7, 7, 5]), 4);
 }

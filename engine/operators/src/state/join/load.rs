@@ -29,6 +29,16 @@ impl Pages {
         self.0.iter().all(|(_, next)| next.is_none())
     }
 
+    /// Whether an input has a page after the loaded one.
+    pub fn has_next(&self, input: usize) -> bool {
+        self.0[input].1.is_some()
+    }
+
+    /// Makes an input's loaded page its last, until it starts over.
+    pub fn skip_rest(&mut self, input: usize) {
+        self.0[input].1 = None;
+    }
+
     /// Moves to the next combination, or from the last one to the first.
     pub fn advance(&mut self) {
         for (start, next) in self.0.iter_mut().rev() {
@@ -194,10 +204,10 @@ impl JoinTable {
         Ok(())
     }
 
-    /// Loads a page of a slot's rows for each input but `own`. The cache must be empty, and has the pages until [`Self::release`].
+    /// Loads a page of a slot's rows for some `inputs`. The cache must be empty, and has the pages until [`Self::release`].
     pub fn load_pages(
         &mut self,
-        (own, slot): (usize, u32),
+        (inputs, slot): (impl Fn(usize) -> bool, u32),
         pages: &mut Pages,
         state: &mut State<'_>,
     ) -> Result<()> {
@@ -205,7 +215,7 @@ impl JoinTable {
         let mut prefix = Vec::new();
         let group = self.keys.put_prefix(slot, &mut prefix);
         let sides = self.sides.iter_mut().zip(&mut pages.0).enumerate();
-        for (_, (side, (start, next))) in sides.filter(|(input, _)| *input != own) {
+        for (_, (side, (start, next))) in sides.filter(|(input, _)| inputs(*input)) {
             let mut room = PAGE_BYTES;
             state.scan_prefix((side.table, group), &prefix, start, |suffix, value| {
                 if room == 0 {

@@ -11,6 +11,7 @@ mod index;
 mod load;
 mod rows;
 mod side;
+mod sorted;
 mod table;
 
 use weir_dataflow::key::EncodedKeys;
@@ -23,6 +24,7 @@ use crate::codec::Reader;
 pub use due::Due;
 pub use load::Pages;
 pub use side::{NONE, Side};
+pub use sorted::{MOST_UNSORTED, NULL_CELL, Places, Standing, Value};
 
 /// See the module.
 pub struct JoinTable {
@@ -64,6 +66,11 @@ impl JoinTable {
     #[inline]
     pub fn slot_of(&mut self, key: &[u8]) -> u32 {
         self.keys.slot_of(key)
+    }
+
+    /// The join key of a slot.
+    pub fn key(&self, slot: u32) -> &[u8] {
+        self.keys.key(slot)
     }
 
     /// Makes room for new slots.

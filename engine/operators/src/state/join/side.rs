@@ -4,10 +4,6 @@
 //! rows matters, has an entry for each different row with its count; an insert-only one has an entry a row, told apart by a sequence
 //! number, and no index to look rows up.
 
-use std::collections::BTreeSet;
-use std::ops::RangeInclusive;
-
-use ahash::AHashMap;
 use weir_dataflow::key::KeyEncoder;
 use weir_dataflow::{Result, StateTable};
 use weir_layout::tables::JoinFormat;
@@ -17,14 +13,13 @@ use super::entry::decode;
 use super::evicted_ids::EvictedIds;
 use super::index::KeyIndex;
 use super::rows::Rows;
+use super::sorted::Sorted;
 use crate::state::{DirtySet, KeyFilter, Ttl};
 
 /// No slot, no entry, the end of a list.
 pub const NONE: u32 = u32::MAX;
 /// In `next`: the entry is in no list.
 const UNLINKED: u32 = u32::MAX - 1;
-/// A longer list is not searched for a span of time, but sorted.
-const MOST_UNSORTED: usize = if cfg!(test) { 2 } else { 32 };
 
 /// See the module.
 #[derive(Default)]
@@ -52,9 +47,7 @@ pub struct Side {
     pub(super) stored: Vec<bool>,
     /// By slot of the join key: its newest entry.
     heads: Vec<u32>,
-    /// By slot: the times and entries that [`Self::of_span`] has taken out of a long list.
-    by_time: AHashMap<u32, BTreeSet<(i64, u32)>>,
-    sorted_entries: usize,
+    pub(super) sorted: Sorted,
     /// By slot: what the state has of the key is in memory.
     pub(super) loaded: Vec<bool>,
     pub(super) dirty: DirtySet,
@@ -203,7 +196,20 @@ impl Side {
             .is_some_and(|ttl| ttl.has_ended(entry, now_ms))
     }
 
-    /// Calls `found` for the entries of a join key that are there, with the time of their last touch; gone ones leave the list.
+    #[inline]
+    pub(super) fn is_there(&self, entry: u32, now_ms: i64) -> bool {
+        self.count(entry) > 0 && !self.is_expired(entry, now_ms)
+    }
+
+    #[inline]
+    pub(super) fn count_reads(&mut self, entries: usize) {
+        self.reads += entries;
+        #[cfg(test)]
+        crate::testing::work::add(entries);
+    }
+
+    /// Calls `found` for the entries in a join key's list that are there, with the time of their last touch; gone ones leave the list.
+    /// Unless the key [is sorted](Self::is_sorted), that list has all its entries.
     #[inline]
     pub fn of_key(&mut self, slot: u32, now_ms: i64, mut found: impl FnMut(u32, i64)) {
         let mut before = NONE;
@@ -218,7 +224,7 @@ impl Side {
                 self.next[at as usize] = UNLINKED;
             } else {
                 if !self.is_expired(at, now_ms) {
-                    self.reads += 1;
+                    self.count_reads(1);
                     found(at, self.touched_ms(at));
                 }
                 before = at;
@@ -227,31 +233,21 @@ impl Side {
         }
     }
 
-    /// Fills the empty `found` with a join key's entries in a span of time. It replaces [`Self::of_key`] for an insert-only input
-    /// whose times never change.
-    pub fn of_span(
-        &mut self,
-        slot: u32,
-        now_ms: i64,
-        span: &RangeInclusive<i64>,
-        found: &mut Vec<u32>,
-    ) {
-        self.of_key(slot, now_ms, |entry, _| found.push(entry));
-        if found.len() <= MOST_UNSORTED && !self.by_time.contains_key(&slot) {
-            return found.retain(|entry| span.contains(&self.touched_ms(*entry)));
+    /// Empties a join key's list, and appends the entries that are there to `taken`.
+    pub fn take_list(&mut self, slot: u32, now_ms: i64, taken: &mut Vec<u32>) {
+        let mut at = std::mem::replace(&mut self.heads[slot as usize], NONE);
+        while at != NONE {
+            self.count_reads(1);
+            taken.extend(self.is_there(at, now_ms).then_some(at));
+            at = std::mem::replace(&mut self.next[at as usize], UNLINKED);
         }
-        self.heads[slot as usize] = NONE;
-        self.sorted_entries += found.len();
-        for entry in found.drain(..) {
-            let time_ms = self.touched_ms(entry);
-            let sorted = self.by_time.entry(slot).or_default();
-            sorted.insert((time_ms, entry));
-        }
-        if !span.is_empty() {
-            let within = self.by_time[&slot].range((*span.start(), 0)..=(*span.end(), NONE));
-            found.extend(within.rev().map(|(_, entry)| *entry));
-            self.reads += found.len();
-            found.retain(|entry| self.count(*entry) > 0 && !self.is_expired(*entry, now_ms));
+    }
+
+    /// Puts an entry into its key's list, unless it is there.
+    #[inline]
+    pub(super) fn relink(&mut self, entry: u32) {
+        if self.next[entry as usize] == UNLINKED {
+            self.link(self.slot(entry), entry);
         }
     }
 
@@ -277,9 +273,7 @@ impl Side {
             if !is_new {
                 self.dead = self.dead.saturating_sub(1);
             }
-            if self.next[index] == UNLINKED {
-                self.link(self.slots[index], entry);
-            }
+            self.relink(entry);
             if self.spec.tracks_matches {
                 self.matches[index] = matches;
             }
@@ -309,7 +303,10 @@ impl Side {
     /// Another number of matching rows. The entry was thawed.
     #[inline]
     pub(super) fn set_matches(&mut self, entry: u32, matches: u32, now_ms: i64) {
-        self.matches[entry as usize] = matches;
+        let before = std::mem::replace(&mut self.matches[entry as usize], matches);
+        if (before == 0) != (matches == 0) {
+            self.relink(entry);
+        }
         self.touch(entry, now_ms);
     }
 
@@ -424,7 +421,7 @@ impl Side {
         self.rows.memory()
             + (self.counts.capacity() + self.matches.capacity() + links) * 4
             + self.sequences.capacity() * 8
-            + self.sorted_entries * 32
+            + self.sorted.memory()
             + self.ttl.as_ref().map_or(0, Ttl::memory)
             + self.stored.capacity()
             + self.duplicates.capacity()
@@ -437,40 +434,5 @@ impl Side {
     /// Can't grow much more.
     pub(super) fn is_full(&self) -> bool {
         self.by_primary_key.is_full() || self.len() > 3 << 30
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use arrow::datatypes::DataType;
-    use weir_dataflow::testing::schema;
-
-    use super::*;
-
-    #[test]
-    fn a_span_of_time_is_found_without_a_look_at_the_other_rows() {
-        const ROWS: i64 = 1000;
-        let format = JoinFormat {
-            counted: false,
-            by_primary_key: false,
-            tracks_matches: false,
-            time_index: None,
-        };
-        let encoder = KeyEncoder::new(&schema(&[("v", DataType::Binary)]), &[0]).unwrap();
-        let mut side = Side::new(
-            format,
-            (StateTable(0), None),
-            encoder,
-            Some(Ttl::event_time()),
-        );
-        side.grow(1);
-        for time_ms in 0..ROWS {
-            let (entry, is_new) = side.entry_of(0, &[]);
-            side.add(entry, is_new, 0, time_ms);
-            let mut found = Vec::new();
-            side.of_span(0, 0, &(time_ms / 2..=time_ms / 2), &mut found);
-            assert_eq!(found, [entry / 2]);
-        }
-        assert!(side.reads <= 3 * ROWS as usize, "{}", side.reads);
     }
 }
