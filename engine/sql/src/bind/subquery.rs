@@ -1,8 +1,10 @@
 //! Subqueries in expressions, planned as joins with the query around them.
 //!
-//! A subquery becomes a relation and join conditions (`select`). IN and EXISTS as conjuncts of WHERE are semi and anti joins. Every other subquery is
+//! A subquery becomes a relation and join conditions (`select`). IN, EXISTS, ANY and ALL as conjuncts of WHERE are semi and anti joins. Every other subquery is
 //! a left join that adds its result to each outer row (`scalar`, `predicate`).
 
+mod comparison;
+mod counted;
 pub(super) mod domain;
 pub(super) mod no_rows;
 pub(super) mod on_clause;
@@ -10,6 +12,7 @@ mod predicate;
 mod references;
 mod scalar;
 mod select;
+mod summary;
 
 use std::ops::ControlFlow;
 
