@@ -45,6 +45,7 @@ mod snapshot;
 mod source_watermark;
 mod subqueries_of_groups;
 mod subquery;
+mod table_keys;
 mod tvf;
 mod unnest;
 mod using;

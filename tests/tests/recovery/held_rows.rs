@@ -61,7 +61,8 @@ impl Scene {
         let lines = read_lines(&self.output).unwrap_or_default();
         let changes = lines.iter().map(|line| serde_json::from_str(line).unwrap());
         let changes: Vec<Value> = changes.collect();
-        let values = |side: &'static str| changes.iter().filter_map(move |it| it[side]["v"].as_i64());
+        let values =
+            |side: &'static str| changes.iter().filter_map(move |it| it[side]["v"].as_i64());
         let mut left = Vec::from_iter(values("after"));
         for deleted in values("before") {
             left.remove(left.iter().position(|value| *value == deleted).unwrap());

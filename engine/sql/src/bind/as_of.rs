@@ -10,17 +10,17 @@ use weir_proto::v1::{JoinKind, WindowKind};
 use super::changelog_normalize::normalized_as;
 use super::expr::Analyzer;
 use super::java::table;
-use super::join::equality;
 use super::query::Binder;
 use super::scope::Scope;
+use super::table_keys::Inputs;
 use super::{call, filtered_versions, scan};
 use crate::catalog::{Relation, Table};
 use crate::context::PlanContext;
 use crate::error::{Result, SqlError};
 use crate::parse::hints;
 use crate::rel::inputs::as_input_ref;
-use crate::rel::join::{Sides, build};
-use crate::rel::keys::{preserved_column, unique_key, upsert_keys};
+use crate::rel::join::build;
+use crate::rel::keys::{unique_key, upsert_keys};
 use crate::rel::lookup::Settings;
 use crate::rel::python::PythonOp;
 use crate::rel::rank::{self, RankKind};
@@ -269,17 +269,18 @@ impl AsOf {
         match (self.time, self.settings) {
             (Time::Event(time), _) => {
                 filtered_versions::join(left, self.rel, conditions, |left, right, conditions| {
-                    by_version(kind, left, right, time, conditions)
+                    by_version(context, kind, left, right, time, conditions)
                 })
             }
             (Time::Derived(time, place), _) if !derives_from_proctime(&left, time) => {
                 Err(no_time_attribute(place))
             }
             (_, Some(settings)) if is_looked_up => {
-                by_lookup(kind, left, self.rel, settings, conditions)
+                let sides = Inputs::new(context, &left, &self.rel).by_lookup(&conditions)?;
+                build(kind, JoinShape::Lookup(settings), left, self.rel, sides)
             }
             (_, Some(settings)) => {
-                let join = by_current_row(kind, left, &self.rel, settings, conditions)?;
+                let join = by_current_row(context, kind, left, &self.rel, settings, conditions)?;
                 let mut scans = rel::walk::scans(vec![&self.rel]).into_iter();
                 scans.try_for_each(|scan| check_loadable(context, scan))?;
                 Ok(join)
@@ -290,6 +291,7 @@ impl AsOf {
 }
 
 fn by_version(
+    context: &PlanContext<'_>,
     kind: JoinKind,
     left: RelRef,
     right: RelRef,
@@ -319,7 +321,7 @@ fn by_version(
                  ORDER BY time DESC) = 1",
             )
         })?;
-    let sides = by_key(&left, &right, &key, conditions)?;
+    let sides = Inputs::new(context, &left, &right).by_primary_key(&[key], &conditions)?;
     let all = versions(&right, true);
     let shape = JoinShape::Temporal {
         left: time,
@@ -352,23 +354,25 @@ fn check_loadable(context: &PlanContext<'_>, scan: &rel::Scan) -> Result<()> {
 }
 
 fn by_current_row(
+    context: &PlanContext<'_>,
     kind: JoinKind,
     left: RelRef,
     right: &RelRef,
     settings: Settings,
     conditions: Vec<Expr>,
 ) -> Result<RelRef> {
-    let keys = upsert_keys(right).into_iter().filter(|key| !key.is_empty());
-    let joins = keys.map(|key| by_key(&left, right, &key, conditions.clone()));
-    let sides = joins.reduce(Result::or).unwrap_or_else(|| {
-        Err(SqlError::new(
+    let mut keys = upsert_keys(right);
+    keys.retain(|key| !key.is_empty());
+    if keys.is_empty() {
+        return Err(SqlError::new(
             "the table of a processing-time temporal join requires a primary key, unless its connector supports lookups",
         )
         .hint(
             "declare a PRIMARY KEY, or deduplicate in a view with ROW_NUMBER() OVER (PARTITION BY key \
              ORDER BY time DESC) = 1",
-        ))
-    })?;
+        ));
+    }
+    let sides = Inputs::new(context, &left, right).by_primary_key(&keys, &conditions)?;
     // Such a join retracts all results of a changed row before it emits the new ones.
     let has_gaps = |rel: &&RelRef| {
         rel.updating && matches!(&rel.op, RelOp::Join(join) if join.shape == JoinShape::Regular)
@@ -389,34 +393,6 @@ fn by_current_row(
     build(kind, JoinShape::Current(settings), left, right, sides)
 }
 
-/// Makes the join keys of the equalities on the `key` of the table, all columns of which must have one.
-fn by_key(left: &Rel, right: &Rel, key: &[usize], conditions: Vec<Expr>) -> Result<Sides> {
-    let mut sides = Sides::default();
-    let mut joined = Vec::new();
-    for condition in conditions {
-        let found = equality(&condition, left, right)?;
-        let column = found
-            .as_ref()
-            .and_then(|found| preserved_column(&found.right));
-        let column = column.filter(|at| key.contains(at) && !joined.contains(at));
-        match (found, column) {
-            (Some(found), Some(column)) => {
-                joined.push(column);
-                sides.keys.push(found);
-            }
-            _ => sides.residual.push(condition),
-        }
-    }
-    if let Some(missing) = key.iter().find(|column| !joined.contains(column)) {
-        return Err(SqlError::new(format!(
-            "temporal join condition must include the full primary key: no equality condition on \
-             '{}'",
-            right.columns[*missing].name
-        )));
-    }
-    Ok(sides)
-}
-
 /// The rows of which a relation keeps the last one of each key, by event time or else by arrival: each of them was a version, also if
 /// several came at once.
 fn versions(rel: &RelRef, by_event_time: bool) -> Option<RelRef> {
@@ -435,37 +411,5 @@ fn versions(rel: &RelRef, by_event_time: bool) -> Option<RelRef> {
             rel.columns.clone(),
         )),
         _ => None,
-    }
-}
-
-fn by_lookup(
-    kind: JoinKind,
-    left: RelRef,
-    right: RelRef,
-    settings: Settings,
-    conditions: Vec<Expr>,
-) -> Result<RelRef> {
-    let mut sides = Sides::default();
-    for condition in conditions {
-        match equality(&condition, &left, &right)? {
-            Some(key) if !key.null_safe && is_stored(&right, &key.right) => sides.keys.push(key),
-            _ => sides.residual.push(condition),
-        }
-    }
-    if sides.keys.is_empty() {
-        return Err(SqlError::new(
-            "a lookup join requires an equality condition on a column of the lookup table",
-        ));
-    }
-    build(kind, JoinShape::Lookup(settings), left, right, sides)
-}
-
-/// Whether the system outside has a column: it can be asked by it.
-fn is_stored(table: &Rel, key: &Expr) -> bool {
-    match (&table.op, as_input_ref(key)) {
-        (RelOp::Scan(scan), Some(at)) => {
-            as_input_ref(&scan.projection[at]).is_some_and(|read| scan.read[read].1.is_none())
-        }
-        _ => false,
     }
 }
