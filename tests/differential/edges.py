@@ -3,12 +3,12 @@
 import random
 
 from draws import Draws
+from exact import BITS, bounds
 from tables import Row, Table
 from tree import Node, dialects, optional, sql
 
-INTEGERS = {"TINYINT": 8, "SMALLINT": 16, "INT": 32, "BIGINT": 64}
 MONEY, WIDE, TIMESTAMP = "DECIMAL(10, 2)", "DECIMAL(38, 0)", "TIMESTAMP(3)"
-EXACT = [*INTEGERS, MONEY, WIDE]
+EXACT = [*BITS, MONEY, WIDE]
 
 
 def integers(bits: int) -> list[object]:
@@ -18,7 +18,7 @@ def integers(bits: int) -> list[object]:
 
 # Each column with its type and values.
 COLUMNS: dict[str, tuple[str, list[object]]] = {
-    **{f"i{bits}": (kind, integers(bits)) for kind, bits in INTEGERS.items()},
+    **{f"i{bits}": (kind, integers(bits)) for kind, bits in BITS.items()},
     "m": (MONEY, ["99999999.99", "-99999999.99", "127.50", "-128.99", "32767.99", "0.01", "-0.50", "0", "2.50", "10000"]),
     "w": (WIDE, [10**38 - 1, 1 - 10**38, 6 * 10**37, 10**19, 2**63, -(2**63), 2**63 - 1, 10**8, -1, 0, 3]),
     "d": ("DOUBLE", ["NaN", "Infinity", "-Infinity", 1e300, -1e20, 2.0**63, -(2.0**63), 2147483647.9, -2147483648.9, 127.9, 99999999.995, 1e-300, -0.5, 0.0]),
@@ -49,7 +49,7 @@ def casts(kind: str) -> list[Form]:
     for function in ("CAST", "TRY_CAST"):
         for source in (*EXACT, "DOUBLE", "STRING"):
             value = "{0}"
-            if kind in INTEGERS and source in (MONEY, "DOUBLE"):
+            if kind in BITS and source in (MONEY, "DOUBLE"):
                 value = "trunc({0})"
             elif source == "DOUBLE":
                 value = "CAST({0} AS VARCHAR)"
@@ -58,26 +58,24 @@ def casts(kind: str) -> list[Form]:
 
 
 def arithmetic(kind: str) -> list[Form]:
-    """DuckDB computes in a wider type, and checks the result."""
+    """DuckDB computes in a wider type, and checks the result. Weir may pass on an integer that exceeds its type."""
     wide = "DECIMAL(38, 2)" if kind == MONEY else "HUGEINT"
     templates = ["({0} + {1})", "({0} - {1})", "({0} * {1})", "(- {0})", "ABS({0})"]
-    if kind in INTEGERS:
+    if kind in BITS:
         templates += ["({0} / NULLIF({1}, 0))", "MOD({0}, NULLIF({1}, 0))", "ROUND({0}, -1)"]
-    return [
-        (
-            f"CAST({template} AS {kind})" if kind == MONEY else template,
-            f"CAST({template.replace('{0}', f'CAST({{0}} AS {wide})')} AS {kind})",
-            (kind,) * template.count("{"),
-        )
-        for template in templates
-    ]
+    forms: list[Form] = []
+    for template in templates:
+        value = template.replace("{0}", f"CAST({{0}} AS {wide})")
+        checked = f"narrowed({value}, {bounds(kind)})" if kind in BITS else f"CAST({value} AS {kind})"
+        forms.append((f"CAST({template} AS {kind})" if kind == MONEY else template, checked, (kind,) * template.count("{")))
+    return forms
 
 
 def forms() -> dict[str, list[Form]]:
     by_type = {kind: casts(kind) + arithmetic(kind) * 2 for kind in EXACT}
     by_type[MONEY] += [same(f"CAST({call} AS {MONEY})", MONEY) for call in ("ROUND({0}, 1)", "ROUND({0}, -1)", "CEIL({0})", "FLOOR({0})")]
     for unit in ("SECOND", "MINUTE", "HOUR", "DAY", "MONTH", "YEAR"):
-        by_type["INT"].append((f"TIMESTAMPDIFF({unit}, {{0}}, {{1}})", f"CAST(date_sub('{unit}', {{0}}, {{1}}) AS INT)", (TIMESTAMP, TIMESTAMP)))
+        by_type["INT"].append((f"TIMESTAMPDIFF({unit}, {{0}}, {{1}})", f"narrowed(date_sub('{unit}', {{0}}, {{1}}), {bounds('INT')})", (TIMESTAMP, TIMESTAMP)))
         by_type["BIGINT"].append(same(f"EXTRACT({unit} FROM {{0}})", TIMESTAMP))
     by_type["DOUBLE"] = [same("CAST({0} AS DOUBLE)", kind) for kind in EXACT] + [same(f"({{0}} {sign} {{1}})", "DOUBLE", "DOUBLE") for sign in "+-*"]
     by_type["BOOLEAN"] = [same(f"({{0}} {sign} {{1}})", left, right) for sign in "<=" for left in EXACT[:5] for right in EXACT[:5]]
@@ -126,7 +124,7 @@ class EdgeQueries(Draws):
         exact = f"CAST(CAST(SUM(CAST(CAST({{0}} AS VARCHAR) AS BIGNUM)){window} AS VARCHAR) AS {WIDE})"
         sums = {MONEY: total, WIDE: exact}.get(kind, f"CAST({total} AS {kind})")
         choices = [(total, sums, (kind,))] * 3 + [same(f"{name}({{0}}){window}", self.random.choice([kind, "DOUBLE", TIMESTAMP])) for name in ("MIN", "MAX")]
-        if kind in INTEGERS:
+        if kind in BITS:
             choices.append((f"AVG({{0}}){window}", f"{total} / NULLIF(COUNT({{0}}){window}, 0)", (kind,)))
             choices.append(same(f"{self.random.choice(['VAR_POP', 'STDDEV_SAMP'])}(CAST(x.i32 AS DOUBLE)){window}"))
         flink, duckdb, operands = self.random.choice(choices)

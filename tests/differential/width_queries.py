@@ -63,46 +63,53 @@ class WidthQueries(Draws):
 
     def difference(self, kind: str) -> Node:
         """A result that can exceed the type of its operands."""
-        value = exact.wide(
-            self.pick("({0} - {1})", "({0} - {1})", "({0} + {1})", "ABS({0})", "(- {0})", "ABS({0} - {1})"), self.column(kind), self.column(kind)
-        )
-        return exact.narrowed(value, kind) if kind == "BIGINT" else value
+        template = self.pick("({0} - {1})", "({0} - {1})", "({0} + {1})", "ABS({0})", "(- {0})", "ABS({0} - {1})")
+        return exact.wide(template, self.column(kind), self.column(kind))
 
     def taken(self, value: Node, kind: str) -> Node:
-        """Passes a value of that type to a consumer. All but the last are wider than the type."""
-        # No type is wider than BIGINT, so Weir may fail where its arithmetic overflows.
-        operand = exact.narrowed(value, "BIGINT")
+        """Passes a value of that type to a consumer. Only the result must fit its type."""
         return self.pick(
-            exact.cast(operand, "BIGINT"),
-            exact.cast(operand, self.pick(*BITS)),
-            exact.cast_to_decimal(operand, 30),
-            sql("CAST(", operand, " AS DOUBLE)"),
-            sql("(", self.compared(operand, 0, 100, 3600, 5000000000, "x.k"), ")"),
-            sql("(", operand, " BETWEEN -200 AND 40000)"),
-            sql("CASE WHEN ", operand, " > 100 THEN 'high' ELSE 'low' END"),
-            exact.narrowed(exact.wide("({0} + CAST(x.k AS BIGINT))", operand), "BIGINT"),
-            exact.modulo(operand, sql("8")),
-            exact.narrowed(exact.divide(operand, sql("1000")), "BIGINT" if kind == "BIGINT" else "INT"),
-            sql("(", operand, " * 0.5)"),
+            exact.cast(value, "BIGINT"),
+            exact.cast(value, self.pick(*BITS)),
+            exact.cast_to_decimal(value, 30),
+            sql("CAST(", value, " AS DOUBLE)"),
+            sql("(", self.compared(value, 0, 100, 3600, 5000000000, "x.k"), ")"),
+            sql("(", value, " BETWEEN -200 AND 40000)"),
+            sql("CASE WHEN ", value, " > 100 THEN 'high' ELSE 'low' END"),
+            exact.cast_to_decimal(sql(self.pick("COALESCE(", "NULLIF("), value, ", 0)"), 30),
+            exact.narrowed(exact.wide("({0} + CAST(x.k AS BIGINT))", value), "BIGINT"),
+            exact.modulo(value, sql("8")),
+            exact.narrowed(exact.divide(value, sql("1000")), "BIGINT" if kind == "BIGINT" else "INT"),
+            sql("CAST(", value, " * 0.5 AS DECIMAL(38, 1))"),
             exact.narrowed(value, kind),
         )
 
     def consumer(self, value: Node, kind: str, source: Node, clause: str) -> Node:
-        derived = sql(" FROM (SELECT x.k, ", value, " AS v", source, ") AS x")
+        derived = sql("(SELECT x.k, ", value, " AS v", source, ") AS x")
+        # An operator stores an integer as a BIGINT at most.
+        stored = sql("(SELECT x.k, ", exact.narrowed(value, "BIGINT"), " AS v", source, ") AS x")
+        relation = self.pick(
+            derived,
+            sql(stored, f" {self.pick('JOIN', 'LEFT JOIN')} measures AS y ON {self.pick('x.k = y.id', 'x.v = y.a64', 'x.v > y.a16')}"),
+            sql("(SELECT x.k, MAX(x.v) AS v FROM ", stored, " GROUP BY x.k) AS x"),
+            sql("(SELECT DISTINCT x.k, x.v FROM ", stored, ") AS x"),
+            sql("(SELECT x.k, x.v FROM ", stored, " ORDER BY x.v DESC, x.k LIMIT 2) AS x"),
+            sql("(SELECT x.k, x.v FROM ", stored, " UNION ALL SELECT k, a8 FROM measures) AS x"),
+        )
         return self.pick(
-            *[sql("SELECT x.k, ", self.taken(value, kind), " AS o", self.sometimes(0.3, ", ", self.taken(value, kind), " AS q"), source)] * 3,
-            sql("SELECT x.k", source, f" {clause} ", self.compared(exact.narrowed(value, "BIGINT"), 0, 100, 3600)),
-            sql("SELECT x.k, ", self.taken(sql("x.v"), kind), " AS o", derived),
+            *[sql("SELECT x.k, ", self.taken(value, kind), " AS o", self.sometimes(0.3, ", ", self.taken(value, kind), " AS q"), source)] * 2,
+            sql("SELECT x.k", source, f" {clause} ", self.compared(value, 0, 100, 3600)),
+            *[sql("SELECT x.k, ", self.taken(sql("x.v"), kind), " AS o FROM ", sql(relation, simpler=[derived]))] * 2,
         )
 
     def wide_sum(self) -> Node:
         kind = self.kind()
 
         def total() -> Node:
-            call = sql("SUM(", self.pick("", "", "", "DISTINCT "), self.pick(*[self.column(kind)] * 3, self.difference(kind)), ")")
+            call = sql("SUM(", self.pick("", "", "", "DISTINCT "), self.pick(*[self.column(kind)] * 3, exact.narrowed(self.difference(kind), "BIGINT")), ")")
             return sql(call, self.sometimes(0.2, " FILTER (WHERE x.id > 1)"))
 
-        value = self.pick(total(), total(), sql("(", exact.narrowed(total(), "BIGINT"), " - ", exact.narrowed(total(), "BIGINT"), ")"))
+        value = self.pick(total(), total(), sql("(", total(), " - ", total(), ")"))
         join = self.sometimes(0.2, f" {self.pick(*JOINS)} measures AS y ON x.k = y.k")
         return self.consumer(value, kind, sql(self.rows(), join, " GROUP BY x.k"), "HAVING")
 
