@@ -216,7 +216,7 @@ def postgres_value(text, name, category, spellings):
 class Mysql(Database):
     url = "jdbc:mysql://127.0.0.1:{port}/shop?useSSL=false"
     errors = (mysql.connector.Error,)
-    unsupported = ("INTERVAL", "ARRAY", "MAP", "ROW", "VARIANT")
+    unsupported = ("INTERVAL", "UUID", "ARRAY", "MAP", "ROW", "VARIANT")
     WITH_MODIFIERS = [
         *[
             "TINYINT(1)",

@@ -25,6 +25,10 @@ def has_hashable_keys(schema: pa.Schema) -> bool:
     return not any(pa.types.is_nested(found.key_type) for type_ in schema.types for found in _maps(type_))
 
 
+def has_uuids(type_: pa.DataType) -> bool:
+    return getattr(type_, "extension_name", None) == "arrow.uuid" or any(has_uuids(type_.field(index).type) for index in range(type_.num_fields))
+
+
 def _maps(type_: pa.DataType) -> Iterator[pa.MapType]:
     import pyarrow as pa
 

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Literal
 
 from ._operation import Operation
 from ._sidecar import Message
-from ._values import has_hashable_keys
+from ._values import has_hashable_keys, has_uuids, to_values
 from .changes import ChangeStream
 from .errors import ArgumentError, Error, UnboundedQueryError
 from .jobs import Job
@@ -95,9 +95,15 @@ class Result:
 
         pandas = _optional("pandas")
         table = self.to_arrow(limit, timeout)
+        # pyarrow cannot convert a UUID within a collection.
+        objects = {index: to_values(column) for index, column in enumerate(table.columns) if has_uuids(column.type)}
+        for index in objects:
+            table = table.set_column(index, table.column_names[index], pa.nulls(len(table)))
         frame = table.to_pandas(maps_as_pydicts="lossy" if has_hashable_keys(table.schema) else None, integer_object_nulls=True)
         for index, column in enumerate(table.columns):
-            if pa.types.is_integer(column.type) and column.null_count:
+            if index in objects:
+                frame.isetitem(index, pandas.Series(objects[index], dtype=object))
+            elif pa.types.is_integer(column.type) and column.null_count:
                 frame.isetitem(index, pandas.array(frame.iloc[:, index], dtype=f"Int{column.type.bit_width}"))
         return frame
 

@@ -47,6 +47,12 @@ def test_arrow_types_survive_a_query(request, where):
     assert rows(session.sql("SELECT COUNT(*) FROM `all types`")) == [(2,)]
 
 
+def test_uuids_reach_pandas_at_every_depth(session):
+    value = uuid.UUID(int=5)
+    frame = session.sql("SELECT 1 AS n, u, ARRAY[u] AS a, MAP['k', u] AS m FROM (SELECT CAST(? AS UUID) AS u)", [value]).to_pandas()
+    assert frame.to_dict("records") == [{"n": 1, "u": value, "a": [value], "m": {"k": value}}]
+
+
 def test_pandas_and_polars_frames_replace_each_other(session):
     frame = pd.DataFrame({"k": ["a", None], "v": [1.5, np.nan], "c": pd.Categorical(["x", "y"])}, index=pd.Index([7, 8], name="id"))
     session.register_table("t", frame)

@@ -213,7 +213,7 @@ fn refuse_uuids(table: &Table, stored: &[String]) -> Result<()> {
             && field.logical_type.contains(&LogicalType::Uuid)
         {
             let reason = format!(
-                "a connector from a jar does not support the type UUID of column '{}'; declare it as STRING and convert it with CAST",
+                "a connector from a jar does not support the type UUID of column '{}'; declare it as STRING or BINARY(16), and convert it with CAST",
                 column.name
             );
             return Err(invalid_table(table, reason));
