@@ -50,3 +50,4 @@ mod tvf;
 mod unnest;
 mod using;
 mod values;
+mod written_order;

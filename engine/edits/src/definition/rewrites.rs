@@ -6,7 +6,7 @@ use weir_dataflow::types::LogicalType;
 use weir_expr::cast::{SIZED, is_cast};
 use weir_expr::coerce::types::{is_exact, is_integer, is_numeric};
 use weir_expr::coerce::{KNOWN_AS, is_annotation};
-use weir_expr::functions::attempt::{CHECK, EARLY, OR_NULL};
+use weir_expr::functions::attempt::{CHECK, EARLY, FAILURE, OR_NULL, POSTPONED};
 use weir_expr::functions::{NEGATE, without_wrapping};
 use weir_proto::v1::expression_node::literal::Value;
 use weir_proto::v1::expression_node::{Binary, Case, Unary};
@@ -182,12 +182,18 @@ fn early(condition: &Definition) -> Definition {
     connective(Binary::And, parts.collect()).shown_as(condition.text())
 }
 
-/// Whether `value` is `CASE WHEN filter THEN argument END`, as the planner writes it for an aggregate with FILTER.
-fn is_filtered(argument: &Definition, value: &Definition) -> bool {
-    match (value.op(), value.operands()) {
-        (Op::Case(_), [_, result]) | (Op::Guard, [result]) => result.exact() == argument.exact(),
-        _ => false,
-    }
+/// What the planner means by `value` in place of `known`: the argument of an aggregate with FILTER, or a value of a subquery that
+/// postpones its failures. Both are `CASE WHEN condition THEN known END`.
+fn chosen(known: &Definition, value: &Definition) -> Option<Op> {
+    let is_failure = |tested: &Definition| matches!(tested.op(), Op::Call(name) if name == FAILURE);
+    let (op, result) = match (value.op(), value.operands()) {
+        (Op::Case(_), [test, result, ..]) if test.operands().iter().any(is_failure) => {
+            (Op::Attempt, result)
+        }
+        (Op::Case(_), [_, result]) | (Op::Guard, [result]) => (Op::Filtered, result),
+        _ => return None,
+    };
+    (result.exact() == known.exact()).then_some(op)
 }
 
 pub(super) fn convert(value: Definition, to: Option<LogicalType>) -> Definition {
@@ -244,8 +250,15 @@ pub(super) fn function(
         (EARLY, [condition]) => return early(condition),
         (CHECK, _) => return Definition::new(Op::Check, operands, data_type, &text),
         (OR_NULL, [value, ..]) => return wrapped(Op::Attempt, vec![value.clone()], data_type),
-        (KNOWN_AS, [argument, value]) if is_filtered(argument, value) => {
-            return wrapped(Op::Filtered, vec![argument.clone()], data_type);
+        (POSTPONED, [value, _]) => return value.clone(),
+        (FAILURE, _) => {
+            let mut messages =
+                Definition::new(Op::Call(name.to_owned()), Vec::new(), data_type, &text);
+            messages.past = Past::Null;
+            return messages;
+        }
+        (KNOWN_AS, [known, value]) if let Some(op) = chosen(known, value) => {
+            return wrapped(op, vec![known.clone()], data_type);
         }
         (_, [_, ..]) if is_annotation(name) || name == SIZED => {
             return wrapped(Op::Annotation(name.to_owned()), operands, data_type);

@@ -7,6 +7,7 @@ use weir_common::impact::Rule;
 use weir_dataflow::Result;
 use weir_dataflow::schema::decode_schema;
 use weir_dataflow::types::LogicalType;
+use weir_expr::functions::attempt::FAILURE_COLUMN;
 use weir_layout::compare::{changes, check_operator};
 use weir_layout::tables::{Stored, has_undescribed_entries, running_calls, stored_calls};
 use weir_layout::types::sql_type;
@@ -385,7 +386,7 @@ impl Check<'_, '_> {
             };
             Ok(tables.flat_map(named).collect())
         };
-        let (stored, wanted, name) = (names(old)?, names(new)?, &new.operator_name);
+        let (mut stored, wanted, name) = (names(old)?, names(new)?, &new.operator_name);
         // Over an updating input, MIN has a table of all values, under the name that its column has otherwise.
         let is_table = |description: &v1::OperatorDescription, name: &str| {
             description.tables.iter().any(|table| table.name == name)
@@ -398,6 +399,9 @@ impl Check<'_, '_> {
             ));
             return Ok(());
         }
+        // The earlier rows have not failed, so an empty accumulator of failures is right.
+        let of_failures = wanted.iter().filter(|name| name.contains(FAILURE_COLUMN));
+        stored.extend(of_failures.cloned());
         let Some(added) = wanted.difference(&stored).next() else {
             return Ok(());
         };

@@ -10,11 +10,10 @@ use weir_proto::v1::expression_node::{self as node, Binary, Kind};
 use super::writer::Writer;
 use super::{malformed, reader};
 use crate::error::{ExprError, Result};
+use crate::functions::attempt::POSTPONED;
 
 /// Repeated substitution can grow an expression exponentially.
 const SUBSTITUTED_NODES: usize = 10_000;
-
-pub(super) const POSTPONED: &str = "__postponed";
 
 /// A reference to an input column.
 pub fn column(index: usize, name: &str) -> v1::Expr {

@@ -9,7 +9,7 @@ use weir_dataflow::schema::decode_schema;
 use weir_proto::v1::Expression;
 use weir_proto::v1::expression_node::{self as node, Kind, Unary};
 
-use super::{MAX_DEPTH, edit, literal, malformed, operators, too_deep};
+use super::{MAX_DEPTH, literal, malformed, operators, too_deep};
 use crate::error::Result;
 use crate::exec::wide::Widening;
 use crate::exec::{build, case};
@@ -88,9 +88,6 @@ impl Reader<'_> {
     fn call(&self, call: &node::Call, arguments: Vec<Expr>) -> Result<Expr> {
         let name = &call.function;
         let result = self.data_type(call.r#type)?.clone();
-        if name == edit::POSTPONED {
-            return Ok(build::postponed(arguments, result));
-        }
         let function = functions::find(name);
         let function = function.ok_or_else(|| malformed(format!("unknown function '{name}'")))?;
         Ok(build::call(function, arguments, result))

@@ -12,7 +12,7 @@ use weir_proto::v1::expression_node::Kind;
 use super::*;
 use crate::coerce::KNOWN_AS;
 use crate::functions;
-use crate::functions::attempt::{CHECK, EARLY, OR_NULL};
+use crate::functions::attempt::{CHECK, EARLY, FAILURE, OR_NULL};
 
 type Expr = Arc<dyn PhysicalExpr>;
 
@@ -56,7 +56,7 @@ fn every_function_round_trips() {
     // These become other nodes.
     for function in functions::all()
         .iter()
-        .filter(|function| ![KNOWN_AS, EARLY, CHECK, OR_NULL].contains(&function.name()))
+        .filter(|function| ![KNOWN_AS, EARLY, CHECK, OR_NULL, FAILURE].contains(&function.name()))
     {
         let stored = encode(&call(function.name(), vec![a()], DataType::Int32), "").unwrap();
         let decoded = decode(&stored, &input()).unwrap();

@@ -24,6 +24,7 @@ use crate::cast::{
 };
 use crate::error::{ExprError, Result};
 use crate::functions;
+use crate::functions::attempt::{OR_NULL, POSTPONED};
 use crate::functions::is_native;
 use outline::Outline;
 use types::{Arithmetic, arithmetic_result, comparison_type, is_exact, is_text, order_type};
@@ -51,7 +52,7 @@ const NODES: usize = 1_000_000;
 /// Whether a function only says how to treat its first operand. Such a call must not be
 /// folded, and is left out of an expression's text, which identifies operators in savepoints.
 pub fn is_annotation(function: &str) -> bool {
-    [OF_DECIMAL, AS_FLOAT, KNOWN_AS, functions::attempt::OR_NULL].contains(&function)
+    [OF_DECIMAL, AS_FLOAT, KNOWN_AS, OR_NULL, POSTPONED].contains(&function)
 }
 
 /// A cast that the user did not write, and that therefore cuts nothing. It is not coerced yet.

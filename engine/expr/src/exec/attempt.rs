@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, BooleanArray, RecordBatch, new_null_array};
+use arrow::array::{Array, ArrayRef, BooleanArray, RecordBatch, StringArray, new_null_array};
 use arrow::buffer::BooleanBuffer;
 use arrow::compute::concat;
 use arrow::datatypes::DataType;
@@ -110,4 +110,20 @@ pub(super) fn or_null(
     parts.sort_by_key(|(start, _)| *start);
     let parts = Vec::from_iter(parts.iter().map(|(_, part)| part.as_ref()));
     Ok(concat(&parts)?)
+}
+
+/// For each row, the error of the first value that fails on it.
+pub(super) fn messages(values: &[Expr], batch: &RecordBatch) -> Result<ArrayRef> {
+    let mut failures = Vec::new();
+    for value in values {
+        failures.extend(by_rows(batch, |rows| value.evaluate(rows))?.failures);
+    }
+    if failures.is_empty() {
+        return Ok(new_null_array(&DataType::Utf8, batch.num_rows()));
+    }
+    let mut messages: Vec<Option<String>> = vec![None; batch.num_rows()];
+    for (row, error) in failures {
+        messages[row].get_or_insert_with(|| error.to_string());
+    }
+    Ok(Arc::new(StringArray::from(messages)))
 }

@@ -14,7 +14,7 @@ use super::long;
 use super::wide::{self, Widening, can_exceed};
 use super::{Expr, Kind, Node, can_fail, function_name, is_volatile};
 use crate::coerce::{AS_FLOAT, KNOWN_AS, OF_DECIMAL, arithmetic};
-use crate::functions::attempt::{CHECK, EARLY, OR_NULL};
+use crate::functions::attempt::{CHECK, EARLY, FAILURE, OR_NULL, POSTPONED};
 use crate::functions::{self, Function, NEGATE};
 use crate::{size, width};
 
@@ -235,6 +235,15 @@ pub(crate) fn call(
         (EARLY, [_]) => return Node::create(Kind::Early, arguments, result),
         (CHECK, [_]) => return Node::create(Kind::Check, arguments, result),
         (OR_NULL, [_, ..]) => return Node::create(Kind::OrNull, arguments, result),
+        (FAILURE, [_, ..]) => {
+            let values = arguments.into_iter().map(tested).collect();
+            return Node::create(Kind::Failure, values, result);
+        }
+        (POSTPONED, [value, message]) => {
+            let operands = vec![widening.widen(Arc::clone(value)), Arc::clone(message)];
+            let data_type = widening.data_type().unwrap_or(result);
+            return widening.narrow(Node::create(Kind::Postponed, operands, data_type));
+        }
         (AS_FLOAT, [value]) => {
             if let Some(ScalarValue::Float64(Some(value))) = literal(value) {
                 return lit(f64::from(*value as f32));
@@ -252,11 +261,6 @@ pub(crate) fn call(
         _ => {}
     }
     Node::create(Kind::Call(function), arguments, result)
-}
-
-/// See [`crate::codec::edit::unless_failed`].
-pub(crate) fn postponed(arguments: Vec<Expr>, result: DataType) -> Expr {
-    Node::create(Kind::Postponed, arguments, result)
 }
 
 /// As in Flink, such a result is embedded as JSON instead of as a string. This is decided here

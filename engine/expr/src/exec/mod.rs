@@ -65,6 +65,8 @@ enum Kind {
     Check,
     /// See [`crate::functions::attempt::or_null`].
     OrNull,
+    /// See [`crate::functions::attempt::failure`].
+    Failure,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -89,8 +91,12 @@ impl Node {
             Kind::Postponed => Failure::Invalid,
             _ => Failure::Never,
         };
+        let of_operand = |operand: &Expr| match kind {
+            Kind::Resize(from) => wide::failure_as(operand, from, &data_type),
+            _ => failure(operand),
+        };
         Arc::new(Self {
-            failure: operands.iter().map(failure).fold(own, Failure::max),
+            failure: operands.iter().map(of_operand).fold(own, Failure::max),
             reach: Reach::of(kind, &operands, &data_type),
             text: sql_text::of_node(kind, &operands).into(),
             sequence: Sequence::default(),
@@ -180,6 +186,7 @@ impl PhysicalExpr for Node {
             }
             Kind::Early => Arc::new(BooleanArray::from(attempt::early(self.operand(0)?, batch)?)),
             Kind::Check => Arc::new(attempt::check(self.operand(0)?, batch)?),
+            Kind::Failure => attempt::messages(operands, batch)?,
             Kind::OrNull => {
                 attempt::or_null(self.operand(0)?, operands.get(1), &self.data_type, batch)?
             }
@@ -263,7 +270,7 @@ pub(crate) fn is_field(expr: &Expr) -> bool {
 pub(crate) fn unconditional_operands(expr: &Expr) -> Option<usize> {
     match expr.downcast_ref::<Node>()?.kind {
         Kind::Connective(_) | Kind::Coalesce | Kind::In => Some(1),
-        Kind::Early | Kind::Check | Kind::OrNull => Some(0),
+        Kind::Early | Kind::Check | Kind::OrNull | Kind::Failure => Some(0),
         _ => None,
     }
 }

@@ -25,7 +25,8 @@ pub(super) fn of_node(kind: Kind, operands: &[Expr]) -> String {
         (Kind::In, [value, items @ ..]) => format!("{} IN ({})", operand(value), list(items)),
         (Kind::Postponed | Kind::OrNull, [value, ..]) => text(value),
         (Kind::In | Kind::Branch | Kind::Postponed | Kind::Resize(_), _) => list(operands),
-        (Kind::Early | Kind::Check | Kind::OrNull | Kind::Saturated, _) => list(operands),
+        (Kind::Early | Kind::Check | Kind::OrNull | Kind::Failure, _) => list(operands),
+        (Kind::Saturated, _) => list(operands),
     };
     shortened(&text).into_owned()
 }

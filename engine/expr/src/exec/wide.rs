@@ -12,8 +12,8 @@ use datafusion_expr::ColumnarValue;
 use datafusion_physical_expr::expressions::lit;
 
 use super::build::{integer_function, literal, literal_text};
-use super::fallible::can_overflow;
-use super::{Expr, Kind, Node};
+use super::fallible::{Failure, can_overflow};
+use super::{Expr, Kind, Node, failure};
 use crate::cast;
 use crate::column::{sql_type, try_primitives};
 use crate::error::ExprError;
@@ -126,6 +126,43 @@ fn exceeding(expr: &Expr) -> Option<&Node> {
 /// Whether a type has no room for all numbers with so many digits.
 pub(super) fn narrows(from: u8, to: &DataType) -> bool {
     digits(to).is_some_and(|to| to < from)
+}
+
+/// How a number of `from` digits can fail on its way to the type `to`. Arithmetic of integers does not if that has room for any result.
+pub(super) fn failure_as(number: &Expr, from: u8, to: &DataType) -> Failure {
+    let room = digits(to).filter(|_| matches!(to, DataType::Decimal128(_, 0)));
+    match bound(number, from) {
+        (needed, rest) if room.is_some_and(|room| needed <= usize::from(room)) => rest,
+        _ => failure(number),
+    }
+}
+
+/// The most digits of a number whose type has `declared` ones, and how it can fail other than by exceeding that type.
+fn bound(number: &Expr, declared: u8) -> (usize, Failure) {
+    let Some(node) = exceeding(number) else {
+        return (declared.into(), failure(number));
+    };
+    let unknown = (DECIMAL128_MAX_PRECISION.into(), node.failure);
+    let name = match (node.kind, node.operands.as_slice()) {
+        _ if !node.data_type.is_integer() => return unknown,
+        (Kind::Resize(from), [operand]) => return bound(operand, from),
+        (Kind::Call(function), _) => function.sql_name(),
+        _ => return unknown,
+    };
+    let (lengths, failures): (Vec<usize>, Vec<Failure>) = (node.operands.iter())
+        .map(|operand| bound(operand, declared))
+        .unzip();
+    let longest = lengths.iter().max().copied().unwrap_or(0);
+    let needed = match name {
+        "__plus" | "__minus" => longest + 1,
+        "__times" => lengths.iter().sum(),
+        NEGATE | "ABS" => longest,
+        _ => return unknown,
+    };
+    (
+        needed,
+        failures.into_iter().fold(Failure::Never, Failure::max),
+    )
 }
 
 /// The same number in another type. `from` are the digits of its own.

@@ -1,7 +1,6 @@
 //! FROM: tables, views, subqueries and windowing functions.
 
 mod joins;
-mod order;
 mod sample;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -56,6 +55,7 @@ impl Binder<'_> {
             .into_iter()
             .flat_map(subquery::conjuncts)
             .partition(|condition| subquery::has_subquery(condition));
+        let is_subquery = outer.is_some();
         let (mut named, conditions) = self.joined(tables, &plain, outer, &ttls)?;
         check_names("STATE_TTL", &ttls, &named.1)?;
         // Conditions that speak of the query around are the subquery's to join by.
@@ -63,8 +63,8 @@ impl Binder<'_> {
         let (mine, mut correlated): (Vec<_>, Vec<_>) = conditions
             .into_iter()
             .partition(|condition| all_inputs(condition, |index| index < width));
-        // The conditions with subqueries come last, wherever they are written.
-        let (mine, checks) = if with_subqueries.is_empty() {
+        // The correlation and the conditions with subqueries come last, wherever they are written.
+        let (mine, checks) = if with_subqueries.is_empty() && !is_subquery {
             (mine, Vec::new())
         } else {
             guard::all_in_two(mine, &named.0.columns)
@@ -73,7 +73,11 @@ impl Binder<'_> {
         for condition in with_subqueries {
             named = self.filter_with_subqueries(named, condition)?;
         }
-        named.0 = filter_by(named.0, checks);
+        if is_subquery {
+            correlated.extend(checks);
+        } else {
+            named.0 = filter_by(named.0, checks);
+        }
         let more = named.1.columns.len() - width;
         for condition in &mut correlated {
             *condition = replace_inputs(condition, |index| match index < width {

@@ -8,6 +8,7 @@ mod counted;
 pub(super) mod domain;
 pub(super) mod no_rows;
 pub(super) mod on_clause;
+mod postponed;
 mod predicate;
 mod references;
 mod scalar;
@@ -51,6 +52,8 @@ pub(super) struct Sub {
     pub single: bool,
     /// Set for an aggregate without GROUP BY whose row for no rows can pass HAVING.
     pub no_rows: Option<NoRows>,
+    /// The rows of its FROM, if it goes on to compute a result for keys that no outer row may have.
+    pub rows: Option<RelRef>,
 }
 
 impl Sub {
@@ -62,6 +65,7 @@ impl Sub {
             mixed: Vec::new(),
             single,
             no_rows: None,
+            rows: None,
         }
     }
 }

@@ -1,13 +1,16 @@
 //! Finds the Calcs that divide by the count of a correlated subquery, which is 0 until its first match arrives. See `Calc.provisional`.
 
+use std::collections::BTreeSet;
+
 use datafusion_common::{DFSchema, ScalarValue};
 use datafusion_expr::{BinaryExpr, Expr, Operator};
+use weir_expr::functions::attempt::{FAILURE_COLUMN, POSTPONED};
 use weir_expr::tree;
 use weir_proto::v1::JoinKind;
 
 use crate::budget;
 use crate::error::Result;
-use crate::rel::expr::{conjuncts, exact, is_true};
+use crate::rel::expr::{conjuncts, exact, is_true, unchecked};
 use crate::rel::fold::fold;
 use crate::rel::inputs::{input_ref, read_by, replace_inputs};
 use crate::rel::{Column, Rel, RelOp, expr_schema};
@@ -33,6 +36,10 @@ pub(super) fn condition(
     let (guarded, read) = (
         read_by(&guards),
         read_by(dividing.into_iter().filter(fails)),
+    );
+    let read = BTreeSet::from_iter(
+        read.into_iter()
+            .filter(|at| input.columns[*at].name != FAILURE_COLUMN),
     );
     let tests = read.difference(&guarded).filter_map(|column| {
         Some(match values[*column].clone()? {
@@ -85,7 +92,10 @@ fn null_of(column: &Column) -> Option<Expr> {
 
 fn evaluated(expr: &Expr, values: &Unmatched, schema: &DFSchema) -> Expr {
     let value = |column: usize| values[column].clone().unwrap_or_else(|| input_ref(column));
-    fold(replace_inputs(expr, value), schema)
+    let plain = tree::replace(expr.clone(), |node| {
+        tree::is_call(node, POSTPONED).then(|| unchecked(node).clone())
+    });
+    fold(replace_inputs(&plain, value), schema)
 }
 
 pub(super) fn divisor(node: &Expr) -> Option<&Expr> {

@@ -8,7 +8,7 @@ use weir_expr::tree;
 use weir_proto::v1::{JoinKind, WindowKind};
 
 use crate::budget;
-use crate::rel::expr::{conjunction, conjuncts, is_true};
+use crate::rel::expr::{conjunction, conjuncts, is_true, unchecked};
 use crate::rel::fold::fold;
 use crate::rel::guard::{self, Rows};
 use crate::rel::inputs::{all_inputs, as_input_ref, input_ref, replace_inputs};
@@ -185,8 +185,11 @@ impl PushDown {
         right.extend(more);
         join.left = self.push(&join.left, left);
         join.right = self.push(&join.right, right);
+        // An inner join evaluates conditions on both inputs itself, except for Python calls.
         let (own, above) = match join.kind {
-            JoinKind::Inner => of_inner_join(&join, [own, above].concat(), &columns),
+            JoinKind::Inner => {
+                guard::split_at_python(guard::joined([own, above].concat()), &columns)
+            }
             _ => (own, above),
         };
         join.condition = conjunction(own);
@@ -195,17 +198,6 @@ impl PushDown {
             above,
         )
     }
-}
-
-/// The conditions that an inner join evaluates itself, and those that follow it: Python calls, and the checks of pairs that may be
-/// retracted, which a Calc can hold.
-fn of_inner_join(join: &Join, conditions: Vec<Expr>, columns: &[Column]) -> (Vec<Expr>, Vec<Expr>) {
-    let (own, above) = guard::split_at_python(guard::joined(conditions), columns);
-    if !join::updates(join) {
-        return (own, above);
-    }
-    let (early, checks) = guard::all_in_two(own, columns);
-    (early, [above, checks].concat())
 }
 
 /// For an operation with one input.
@@ -308,7 +300,7 @@ fn is_random(condition: &Expr) -> bool {
 /// The join type that gives the same rows, if a condition on the result drops the rows that were padded with NULL.
 fn without_padding(kind: JoinKind, conditions: &[Expr], width: usize) -> JoinKind {
     let rejects = |side: &dyn Fn(usize) -> bool| {
-        let is_theirs = |operand: &Expr| as_input_ref(operand).is_some_and(side);
+        let is_theirs = |operand: &Expr| as_input_ref(unchecked(operand)).is_some_and(side);
         let mut conditions =
             (conditions.iter().filter(|it| !guard::is_check(it))).map(guard::written);
         conditions.any(|condition| match condition {

@@ -6,6 +6,7 @@ use datafusion_expr::{BinaryExpr, Expr, Operator};
 use weir_dataflow::types::{LogicalField, LogicalType};
 use weir_expr::cast::SIZED;
 use weir_expr::coerce::field_of;
+use weir_expr::functions::attempt::POSTPONED;
 use weir_expr::functions::check_constants;
 use weir_expr::tree;
 
@@ -117,7 +118,7 @@ pub(crate) fn exact(value: ScalarValue, logical_type: LogicalType) -> Expr {
 
 /// A column, a literal or a field of a ROW.
 pub(crate) fn is_cheap(expr: &Expr) -> bool {
-    match without_sizing(expr) {
+    match without_sizing(unchecked(expr)) {
         Expr::Column(_) | Expr::Literal(..) => true,
         Expr::ScalarFunction(call) => {
             call.func.name() == FIELD_ACCESS && call.args.iter().all(is_cheap)
@@ -132,6 +133,14 @@ pub(crate) fn without_sizing(expr: &Expr) -> &Expr {
         Expr::ScalarFunction(call) if call.name() == SIZED => {
             call.args.first().map_or(expr, without_sizing)
         }
+        _ => expr,
+    }
+}
+
+/// The result of a subquery without the check for its postponed failure.
+pub(crate) fn unchecked(expr: &Expr) -> &Expr {
+    match expr {
+        Expr::ScalarFunction(call) if call.name() == POSTPONED => call.args.first().unwrap_or(expr),
         _ => expr,
     }
 }

@@ -11,7 +11,7 @@ use weir_dataflow::uuids;
 use weir_dataflow::variant::is_variant;
 use weir_expr::cast::is_cast;
 use weir_expr::coerce::is_annotation;
-use weir_expr::functions::attempt::{CHECK, EARLY};
+use weir_expr::functions::attempt::{CHECK, EARLY, FAILURE};
 use weir_expr::functions::{NEGATE, without_wrapping};
 
 use super::expr::{FIELD_ACCESS, without_sizing};
@@ -160,9 +160,9 @@ impl Printer<'_> {
         if let (NEGATE, [value]) = (function, arguments) {
             return format!("-{}", self.operand(value));
         }
-        if let (EARLY | CHECK, [condition]) = (function, arguments) {
+        if [EARLY, CHECK, FAILURE].contains(&function) {
             let name = function.trim_start_matches('_').to_uppercase();
-            return format!("{name}({})", self.print(condition));
+            return format!("{name}({})", self.list(arguments));
         }
         if function == FIELD_ACCESS
             && let [value, fields @ ..] = arguments

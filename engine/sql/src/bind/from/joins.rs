@@ -7,7 +7,6 @@ use itertools::Itertools;
 use sqlparser::ast::{Join, JoinConstraint, JoinOperator, TableFactor, TableWithJoins};
 use weir_proto::v1::JoinKind;
 
-use super::order;
 use crate::bind::as_of::{self, AsOf};
 use crate::bind::expr::Analyzer;
 use crate::bind::lateral::Lateral;
@@ -19,7 +18,7 @@ use crate::bind::subquery::{Named, on_clause};
 use crate::bind::unnest::select::SelectedElements;
 use crate::bind::unnest::{self, Unnested};
 use crate::bind::using::{self, Using};
-use crate::bind::{call, join};
+use crate::bind::{call, join, written_order};
 use crate::budget;
 use crate::context::PlanContext;
 use crate::error::{Result, SqlError};
@@ -87,7 +86,7 @@ impl Binder<'_> {
                     .map_err(|error| error.at(factor))?;
             }
             planned.push((item, scope, operator, factor));
-            joins.push(order::Joined {
+            joins.push(written_order::Joined {
                 first_column: width,
                 has_condition: !matches!(constraint, None | Some(JoinConstraint::None)),
             });
@@ -95,7 +94,7 @@ impl Binder<'_> {
         whole.outer = outer;
         let mut conditions = where_conditions(self.context, selection, &whole)?;
         if !joins.is_empty() {
-            conditions = order::of_where(conditions, &whole.row(), &joins);
+            conditions = written_order::of_where(conditions, &whole.row(), &joins);
         }
         // WHERE must see the rows that a RIGHT or FULL join pads, so no join in front of one may evaluate it.
         let pads_left = |(kind, _)| matches!(kind, JoinKind::Right | JoinKind::Full);
@@ -262,14 +261,14 @@ fn joined_by(
     let mut conditions = match constraint {
         Some(JoinConstraint::On(on)) => {
             let on = Analyzer::new(context, &scope, "ON")?.condition(on)?;
-            order::of_on(conjuncts(&on), &scope.row(), width)
+            written_order::of_on(conjuncts(&on), &scope.row(), width)
         }
         _ => std::mem::take(&mut using.conditions),
     };
     if kind == JoinKind::Inner {
         let is_mine = |condition: &Expr| {
             all_inputs(condition, |index| index < scope.columns.len())
-                && order::is_for_join(condition, width)
+                && written_order::is_for_join(condition, width)
         };
         let (mine, others) = std::mem::take(selection).into_iter().partition(is_mine);
         conditions.extend::<Vec<Expr>>(mine);

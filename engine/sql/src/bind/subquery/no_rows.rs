@@ -160,6 +160,7 @@ impl Sub {
         });
         let values = values.into_iter().take(width).enumerate();
         let columns: Vec<(usize, Empty)> = values.chain(having).collect();
+        let failures = self.postpone(context, outside)?;
         let mut witness = self.key_never_null(outside);
         if witness.is_none() && (columns.iter()).any(|(_, empty)| matches!(empty, Empty::Value(_)))
         {
@@ -183,6 +184,7 @@ impl Sub {
                 _ => value,
             });
         }
+        let mut values = Vec::from_iter(values.into_iter().map(|it| failures.raised_by(it)));
         let exists = values.split_off(width).pop().map(Expr::is_true);
         Ok((aligned((rel, scope)), OnlyRow { values, exists }))
     }

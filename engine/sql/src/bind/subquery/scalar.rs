@@ -34,9 +34,10 @@ impl Binder<'_> {
             });
         }
         let outside = outer.0.columns.len();
-        let (sub, place) = only_value(self.context, sub, outside, is_distinct(query))?;
+        let (mut sub, place) = only_value(self.context, sub, outside, is_distinct(query))?;
+        let failures = sub.postpone(self.context, outside)?;
         let named = joined(self.context, JoinKind::Left, outer, sub)?;
-        Ok((named, input_ref(outside + place)))
+        Ok((named, failures.raised_by(input_ref(outside + place))))
     }
 }
 

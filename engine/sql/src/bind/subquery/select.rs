@@ -23,12 +23,13 @@ use crate::bind::query::{Binder, group_by, project, qualify, refuse_having};
 use crate::bind::scope::Scope;
 use crate::bind::select_aggregate::{self, Parts};
 use crate::bind::select_list::{SelectExpr, SelectValue, expand};
+use crate::bind::written_order;
 use crate::context::PlanContext;
 use crate::error::{Result, SqlError};
 use crate::parse::syntax::item_expr;
 use crate::rel::inputs::{input_ref, read_by, replace_inputs};
 use crate::rel::keys::upsert_key;
-use crate::rel::{Label, Rel, RelRef, constant};
+use crate::rel::{Label, Rel, RelRef, constant, filter_by, guard};
 use crate::{budget, visit};
 
 /// A SELECT whose FROM and WHERE are planned. Conditions and `mixed` are over the outer columns ++ those of `from`.
@@ -104,6 +105,8 @@ impl Binder<'_> {
         correlation: Correlation,
     ) -> Result<Sub> {
         let (mut selection, nested) = self.selection(select, outer, list)?;
+        let is_check = |condition: &mut Expr| guard::is_check(condition);
+        let checks = Vec::from_iter(selection.conditions.extract_if(.., is_check));
         let mut named = selection.outer_columns(&outer.1);
         let is_grouped = selection.is_grouped();
         if list == List::Unread && !is_grouped && select.qualify.is_none() {
@@ -134,7 +137,8 @@ impl Binder<'_> {
         let needs_keys =
             correlation == Correlation::ByKey || is_grouped || selection.calls.has_over;
         let has_keys = is_by_equality(&selection.conditions, &|index| index >= outside);
-        if !named.is_empty() || (needs_keys && !has_keys) {
+        let has_domain = !named.is_empty() || (needs_keys && !has_keys);
+        if has_domain {
             let domain = Domain::new(&outer.0, &selection.conditions, named.clone());
             let conditions = &mut selection.conditions;
             selection.from =
@@ -144,10 +148,22 @@ impl Binder<'_> {
         for condition in deferred {
             selection.from = self.filter_with_subqueries(selection.from, condition)?;
         }
+        let is_for_all_keys = !has_domain && !selection.conditions.is_empty();
+        let rows = is_for_all_keys.then(|| selection.from.0.clone());
+        if is_for_all_keys && !needs_keys {
+            let columns = [&outer.0.columns[..], &selection.from.0.columns].concat();
+            let written = std::mem::take(&mut selection.conditions);
+            selection.conditions = written_order::of_on(written, &columns, outside);
+            selection.conditions.extend(checks);
+        } else {
+            let own = |check: &Expr| replace_inputs(check, |index| input_ref(index - outside));
+            selection.from.0 = filter_by(selection.from.0, checks.iter().map(own).collect());
+        }
         for written in written_items(&selection.items).filter(|_| !is_grouped) {
             selection.from = self.join_subqueries(selection.from, written)?;
         }
-        selection.finish(self.context, &outer.0)
+        let sub = selection.finish(self.context, &outer.0)?;
+        Ok(Sub { rows, ..sub })
     }
 
     /// Plans FROM and WHERE. Returns the conditions with subqueries instead of applying them, because they may read outer columns too.
@@ -285,6 +301,7 @@ impl Selection {
             width,
             single: self.select.from.is_empty() || is_total,
             no_rows: None,
+            rows: None,
         };
         if is_total {
             sub.add_no_rows(outer, &self.domain)?;

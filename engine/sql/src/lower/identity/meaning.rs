@@ -4,6 +4,7 @@
 
 use datafusion_expr::Expr;
 use weir_dataflow::agg::Variance;
+use weir_expr::functions::attempt::FAILURE_COLUMN;
 use weir_proto::v1;
 use weir_proto::v1::match_recognize::Skip;
 use weir_proto::v1::match_value::Pick;
@@ -35,7 +36,9 @@ pub(in crate::lower) fn calc(calc: &v1::Calc) -> String {
             format!("{text} AS {}", named.name)
         }
     };
-    let select: Vec<_> = calc.projection.iter().map(text).collect();
+    let columns = calc.projection.iter();
+    let columns = columns.filter(|named| named.name != FAILURE_COLUMN);
+    let select: Vec<_> = columns.map(text).collect();
     format!("select=[{}]", select.join(", "))
 }
 
@@ -72,6 +75,7 @@ fn aggregation(keys: &[usize], aggregates: &[Aggregate], columns: &[Column]) -> 
     let calls = aggregates
         .iter()
         .filter(|call| Variance::of(&call.function).is_none());
+    let calls = calls.filter(|call| text::names(&call.arguments, columns) != FAILURE_COLUMN);
     let calls: Vec<_> = calls.map(|call| text::aggregate(call, columns)).collect();
     format!(
         ", groupBy=[{}], aggregates=[{}]",
