@@ -61,16 +61,17 @@ class DuckDbComparison(Comparison):
         self.growth = Growth(weir)
 
     def run_seed(self, seed: int) -> None:
-        generator = random.Random(seed)
-        modules = (tables, edges, guard_queries, ratio_queries, width_queries)
-        inputs = (*(table for module in modules for table in module.generate(generator)), *scalable_queries.generate(generator, size=12))
+        modules = (tables, edges, guard_queries, ratio_queries, width_queries, scalable_queries)
+        inputs = tuple(table for module in modules for table in module.generate(random.Random(f"{seed} {module.__name__}")))
         for number in range(QUERIES_PER_SEED):
+            # A query does not depend on the families that are selected, or on the queries before it.
+            generator = random.Random(f"{seed} {number}")
             (family,) = generator.choices(list(FAMILIES), [weight for _, weight in FAMILIES.values()])
-            is_batch = generator.random() < (0.5 if family == "edges" else 0.15)
-            shape, query = FAMILIES[family][0](generator).any(is_batch)
-            trial = Trial.of(laid_out(generator, inputs, is_batch), query, generator.choice([1, 1, 2, 3, 4]), is_batch, settings(generator, is_batch))
             if family not in self.arguments.families:
                 continue
+            is_batch = generator.random() < (0.5 if family == "edges" else 0.15)
+            shape, query = FAMILIES[family][0](generator).any(is_batch)
+            trial = Trial.of(laid_out(generator, inputs, is_batch), query, generator.choice([1, 1, 1, 2, 3, 4]), is_batch, settings(generator, is_batch))
             name = f"{shape}_{seed}_{number}"
             try:
                 outcome = self.judge_growth(name, trial) if family == "growth" else self.judge(name, trial)

@@ -54,6 +54,7 @@ class Oracle:
         if not optimizes:
             # The optimizer would move expressions before their guards.
             self.connection.execute("PRAGMA disable_optimizer")
+        self.substitute = ""
         self.loaded: dict[str, object] = {}
 
     def ask(self, trial: Trial) -> Answer | ValueFails:
@@ -74,7 +75,9 @@ class Oracle:
         return int(self.execute(trial, f"SELECT COUNT(*) FROM ({trial.query.for_duckdb()})")[0][0])
 
     def evaluate(self, trial: Trial, substitute: str) -> Answer | ValueFails:
-        self.connection.execute(exact.failing_as(substitute))
+        if substitute != self.substitute:
+            self.connection.execute(exact.failing_as(substitute))
+            self.substitute = substitute
         try:
             rows = self.execute(trial, trial.query.for_duckdb().replace("CREATE TEMPORARY VIEW", "CREATE OR REPLACE VIEW"))
         except ValueFails as failure:

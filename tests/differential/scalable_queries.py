@@ -13,7 +13,7 @@ WATERMARK = ", WATERMARK FOR ts AS ts - INTERVAL '1' SECOND"
 START = datetime.datetime(2024, 3, 1)
 
 
-def generate(generator: random.Random, size: int) -> tuple[Table, ...]:
+def generate(generator: random.Random, size: int = 12) -> tuple[Table, ...]:
     """`hot` has two values, and `pair` two rows for each value. `u` is unique, `gaps` has NULLs, and `far` exceeds all other numbers."""
 
     def rows() -> list[Row]:
