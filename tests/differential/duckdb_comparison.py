@@ -4,7 +4,6 @@ import argparse
 import contextlib
 import dataclasses
 import random
-from collections.abc import Iterator
 
 import edges
 import guard_queries
@@ -34,8 +33,6 @@ FAMILIES: dict[str, tuple[type[Draws], int]] = {
 CHECKPOINTS = ("execution.checkpointing.interval", "10 ms")
 UNALIGNED = ("execution.checkpointing.unaligned.enabled", "true")
 OPTIMIZATIONS = (("table.exec.mini-batch.enabled", "true"), ("table.optimizer.multi-join.enabled", "true"))
-PARTS_TRIED = 200
-FALSE_FAILURE = "different: false failure"
 
 
 @dataclasses.dataclass(frozen=True)
@@ -114,12 +111,7 @@ class DuckDbComparison(Comparison):
             found = expected.like_own(rows) if isinstance(expected, Answer) else Rows(map(", ".join, rows.elements()))
         except WeirError as error:
             found = error
-        outcome = outcome_of(expected, found)
-        if outcome == FALSE_FAILURE and CHECKPOINTS in trial.settings and any(map(self.duckdb.fails, partial_inputs(trial))):
-            others = tuple(setting for setting in trial.settings if setting in OPTIMIZATIONS)
-            verdict = self.compare(dataclasses.replace(trial, settings=others))
-            return verdict if verdict.differs() else Verdict("equal, failing at a checkpoint", trial, expected, found)
-        return Verdict(outcome, trial, expected, found)
+        return Verdict(outcome_of(expected, found), trial, expected, found)
 
     def shrunk(self, verdict: Verdict) -> Verdict:
         verdicts = [verdict]
@@ -160,7 +152,7 @@ def outcome_of(expected: Answer | ValueFails, found: Rows | WeirError) -> str:
     if isinstance(expected, ValueFails):
         return "equal, also in failing" if has_failed else "different: error swallowed"
     if has_failed:
-        return "equal, failing where it may" if expected.may_fail else FALSE_FAILURE
+        return "equal, failing where it may" if expected.may_fail else "different: false failure"
     return "equal" if found == expected.rows else "different rows"
 
 
@@ -174,10 +166,3 @@ def settings(generator: random.Random, is_batch: bool) -> tuple[tuple[str, str],
     checkpoints = generator.choice([(), (), (), (), (CHECKPOINTS,), (CHECKPOINTS, UNALIGNED)])
     optimizations = tuple(setting for setting in OPTIMIZATIONS if generator.random() < 0.15)
     return () if is_batch else checkpoints + optimizations
-
-
-def partial_inputs(trial: Trial) -> Iterator[Trial]:
-    """Yields inputs that a checkpoint can see. It commits their result, so an error in that result is real."""
-    generator = random.Random(0)
-    for _ in range(PARTS_TRIED):
-        yield dataclasses.replace(trial, tables=tuple(table.partly_read(generator, trial.parallelism) for table in trial.tables))

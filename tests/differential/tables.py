@@ -56,13 +56,6 @@ class Table:
         """All records of a row go together, which keeps a changelog valid."""
         return dataclasses.replace(self, records=tuple(record for record in self.records if record[0][1]["id"] in ids))
 
-    def partly_read(self, generator: Random, parallelism: int) -> "Table":
-        """What a source can have emitted at some time. One subtask reads a changelog in order, and several read other files in any order."""
-        files = [self.records[start : start + self.records_per_file] for start in range(0, len(self.records), self.records_per_file)]
-        if parallelism > 1 and all(kind == "+I" for record in self.records for kind, _ in record):
-            generator.shuffle(files)
-        return dataclasses.replace(self, records=sum(files[: generator.randint(0, len(files))], ()))
-
     def subsets(self) -> Iterator["Table"]:
         """Yields smaller tables."""
         ids = self.ids()
