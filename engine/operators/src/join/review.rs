@@ -14,7 +14,9 @@ use super::joiner::may_go_on;
 use super::probe::decode;
 use super::search::Search;
 use crate::page::Page;
-use crate::state::{Context, JoinTable, NULL_CELL, Pages, Side, Standing, State, Value, rows_of};
+use crate::state::{
+    Context, JoinTable, NULL_CELL, Pages, Side, Sortable, Standing, State, rows_of,
+};
 
 /// The view of the only column.
 const VIEW: u32 = 1;
@@ -31,7 +33,7 @@ pub struct Review {
     /// `Some` while the first key is reviewed in pages.
     pages: Option<Pages>,
     /// The values in the current left page that have had no partner in the right pages so far.
-    lonely: Option<BTreeSet<Value>>,
+    lonely: Option<BTreeSet<Sortable>>,
     /// The left entries that have yet to be emitted, with their copies.
     turned: Vec<(u32, u32)>,
 }
@@ -167,7 +169,7 @@ impl Review {
         keys: usize,
         store: &JoinTable,
         search: &Search,
-    ) -> Result<Vec<BTreeSet<Value>>> {
+    ) -> Result<Vec<BTreeSet<Sortable>>> {
         let by_key = self.retracted.values().take(keys);
         let rows = Vec::from_iter(by_key.clone().flatten().map(Vec::as_slice));
         let cells = comparison(search)?.of_encoded(1, &store.sides[1].encoder, &rows)?;
@@ -180,7 +182,7 @@ impl Review {
     }
 
     /// Makes the matched left rows with these values unmatched.
-    fn turn(&mut self, store: &mut JoinTable, slot: u32, values: &BTreeSet<Value>, now_ms: i64) {
+    fn turn(&mut self, store: &mut JoinTable, slot: u32, values: &BTreeSet<Sortable>, now_ms: i64) {
         let mut entries = Vec::new();
         for range in values.iter().map(|value| point(value)) {
             for standing in MATCHED {
@@ -260,7 +262,7 @@ impl<'a> Key<'a> {
     }
 
     /// The values of matched left rows that have no partner after these retractions.
-    fn lonely(&mut self, retracted: &BTreeSet<Value>) -> BTreeSet<Value> {
+    fn lonely(&mut self, retracted: &BTreeSet<Sortable>) -> BTreeSet<Sortable> {
         let (mut lonely, suspects) = if self.partners.comparison.is_equality() {
             (BTreeSet::new(), self.suspects_of_equality(retracted))
         } else {
@@ -276,7 +278,7 @@ impl<'a> Key<'a> {
         lonely
     }
 
-    fn suspects_of_equality(&mut self, retracted: &BTreeSet<Value>) -> Vec<Value> {
+    fn suspects_of_equality(&mut self, retracted: &BTreeSet<Sortable>) -> Vec<Sortable> {
         let mut suspects = Vec::from_iter(retracted.iter().cloned());
         if !self.partners.comparison.null_matches {
             return suspects;
@@ -294,7 +296,7 @@ impl<'a> Key<'a> {
     }
 
     /// Follows each range that a retracted row has matched from both ends, up to the first value with a partner.
-    fn lonely_ends(&mut self, retracted: &BTreeSet<Value>) -> BTreeSet<Value> {
+    fn lonely_ends(&mut self, retracted: &BTreeSet<Sortable>) -> BTreeSet<Sortable> {
         let Partners {
             comparison,
             slot,
@@ -302,7 +304,7 @@ impl<'a> Key<'a> {
             ..
         } = self.partners;
         // The other values match no more than these do.
-        let (in_order, mut widest): (Vec<&Value>, Vec<&Value>) =
+        let (in_order, mut widest): (Vec<&Sortable>, Vec<&Sortable>) =
             retracted.iter().partition(|value| is_ordered(value));
         widest.extend(in_order.first().into_iter().chain(in_order.last()));
         widest.dedup();
@@ -343,7 +345,7 @@ impl Partners<'_> {
 
     fn exist(&mut self, left: &[u8]) -> bool {
         let patterns = (VIEW, self.right.null_patterns(self.slot, VIEW));
-        let cells = [Value::from(left)];
+        let cells = [Sortable::from(left)];
         let ranges = self.comparison.ranges((0, &cells[..]), patterns, (0, 0));
         let list = self.list();
         ranges
@@ -351,7 +353,7 @@ impl Partners<'_> {
             .any(|range| !self.right.walk(list, (range, true), self.now_ms, |_| false))
     }
 
-    fn least(&mut self) -> Option<Value> {
+    fn least(&mut self) -> Option<Sortable> {
         let (list, mut least) = (self.list(), None);
         self.right
             .walk(list, (&ordered(), true), self.now_ms, |(value, ..)| {

@@ -12,7 +12,7 @@ use weir_dataflow::Result;
 
 use super::chunk::Chunk;
 use super::comparison::{Cells, Comparison, during, everywhere, known_columns};
-use crate::state::{MOST_UNSORTED, Places, Side, Standing, Value};
+use crate::state::{MOST_UNSORTED, Places, Side, Sortable, Standing};
 
 /// The candidates that are tested before a search for the first partner goes on.
 const FIRST_ROUND: usize = if cfg!(test) { 1 } else { 16 };
@@ -206,7 +206,7 @@ impl Search {
     fn lookups(
         &self,
         probe: &Probe<'_>,
-        cells: Option<&[Value]>,
+        cells: Option<&[Sortable]>,
         side: &mut Side,
     ) -> Result<Vec<Lookup>> {
         let (chunk, is_timed) = (probe.chunk, probe.span.is_some());

@@ -45,7 +45,7 @@ pub use expiry::Ttl;
 pub use filter::KeyFilter;
 pub use held::Pass;
 pub use join::{
-    Due, JoinTable, MOST_UNSORTED, NONE, NULL_CELL, Pages, Places, Side, Standing, Value,
+    Due, JoinTable, MOST_UNSORTED, NONE, NULL_CELL, Pages, Places, Side, Sortable, Standing,
 };
 pub use keys::BatchKeys;
 pub use operator::{Context, Keyed, KeyedOperator, TimerSource};

@@ -297,6 +297,12 @@ fn savepoints_of_narrow_numbers() {
     store_savepoints(cases(&[], "wide_numbers"));
 }
 
+#[test]
+#[ignore = "writes fixtures"]
+fn savepoints_of_counted_subqueries() {
+    store_savepoints(cases(&[], "subqueries"));
+}
+
 fn store_savepoints(cases: Vec<(String, String)>) {
     let site = LazyCell::new(Site::with_cluster);
     let record = |directory: &Path, text: &str| {

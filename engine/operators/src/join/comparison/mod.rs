@@ -24,7 +24,7 @@ use weir_proto::v1;
 use super::schemas::{joined_schema, only_used};
 use crate::calc::decode;
 use crate::rank::order::comparable;
-use crate::state::{NONE, NULL_CELL, Places, Value, rows_of};
+use crate::state::{NONE, NULL_CELL, Places, Sortable, rows_of};
 use written::{Pair, Relation, Tree, Written};
 
 pub const NAN_CELL: &[u8] = &[1];
@@ -33,7 +33,7 @@ const ORDERED: &[u8] = &[2];
 const AFTER_ALL: &[u8] = &[3];
 
 /// The cell of each compared column of a row. `None` if one of them cannot be computed.
-pub type Cells = Option<Vec<Value>>;
+pub type Cells = Option<Vec<Sortable>>;
 
 /// See the module.
 pub struct Comparison {
@@ -113,7 +113,7 @@ impl Comparison {
         }
         let mut columns = Vec::new();
         for pair in &written.pairs {
-            match Column::new(pair, whole, joined)? {
+            match Column::new(pair, written.relation, whole, joined)? {
                 Some(column) => columns.push(column),
                 None => return Ok(None),
             }
@@ -193,7 +193,7 @@ impl Comparison {
     /// Where the partners of a row of `input` are in a view of the other input. Only an equality is limited to the `times`.
     pub fn ranges(
         &self,
-        (input, cells): (usize, &[Value]),
+        (input, cells): (usize, &[Sortable]),
         (view, null_patterns): (u32, impl Iterator<Item = u32>),
         times: (i64, i64),
     ) -> Vec<Places> {
@@ -250,7 +250,12 @@ impl Comparison {
 }
 
 impl Column {
-    fn new(pair: &Pair<'_>, whole: &v1::Expression, joined: &Schema) -> Result<Option<Self>> {
+    fn new(
+        pair: &Pair<'_>,
+        relation: Relation,
+        whole: &v1::Expression,
+        joined: &Schema,
+    ) -> Result<Option<Self>> {
         let compared = decode(&pair.tree.detached(whole), joined)?;
         let [first, second] = compared.children()[..] else {
             return Ok(None);
@@ -263,7 +268,10 @@ impl Column {
                 .iter()
                 .any(|operand| operand.calls(function))
         };
-        let is_sortable = have_one_order(&operands, joined)
+        let (Ok(left), Ok(right)) = (first.data_type(joined), second.data_type(joined)) else {
+            return Ok(None);
+        };
+        let is_sortable = compare_as_cells(&left, &right, relation == Relation::EQUAL)
             && !weir_expr::is_volatile(&compared)
             && !calls(KNOWN_AS);
         Ok(is_sortable.then(|| Self {
@@ -272,7 +280,7 @@ impl Column {
         }))
     }
 
-    fn cells(&self, array: &ArrayRef) -> Result<Vec<Value>> {
+    fn cells(&self, array: &ArrayRef) -> Result<Vec<Sortable>> {
         let array = if array.data_type().is_floating() {
             comparable(&cast(array, &DataType::Float64)?)
         } else {
@@ -282,7 +290,7 @@ impl Column {
         let rows = converter.convert_columns(std::slice::from_ref(&array))?;
         let floats = array.as_primitive_opt::<Float64Type>();
         let floats = floats.filter(|_| !self.orders_nan);
-        let cell = |row: usize| -> Value {
+        let cell = |row: usize| -> Sortable {
             if array.is_null(row) {
                 NULL_CELL.into()
             } else if floats.is_some_and(|floats| floats.value(row).is_nan()) {
@@ -295,21 +303,29 @@ impl Column {
     }
 }
 
-fn have_one_order([left, right]: &[Arc<dyn PhysicalExpr>; 2], joined: &Schema) -> bool {
-    match (left.data_type(joined), right.data_type(joined)) {
-        (Ok(DataType::Decimal128(_, left)), Ok(DataType::Decimal128(_, right))) => left == right,
-        (Ok(left), Ok(right)) => {
+/// Whether the cells of two types compare as their values do. Rows are only tested for equality, in which NULL fields are equal.
+fn compare_as_cells(left: &DataType, right: &DataType, is_equality: bool) -> bool {
+    match (left, right) {
+        (DataType::Decimal128(_, left), DataType::Decimal128(_, right)) => left == right,
+        (DataType::Struct(left), DataType::Struct(right)) if is_equality => {
+            let mut fields = left.iter().zip(right.iter());
+            left.len() == right.len()
+                && fields.all(|(left, right)| {
+                    !left.data_type().is_floating()
+                        && compare_as_cells(left.data_type(), right.data_type(), true)
+                })
+        }
+        _ => {
             let is_flat = left.is_primitive()
                 || matches!(left, DataType::Boolean | DataType::Utf8 | DataType::Binary);
             is_flat && left == right
         }
-        _ => false,
     }
 }
 
 /// A bit for each cell that is not NULL.
-pub fn known_columns(cells: &[Value]) -> u32 {
-    let bit = |(column, cell): (usize, &Value)| u32::from(**cell != *NULL_CELL) << column;
+pub fn known_columns(cells: &[Sortable]) -> u32 {
+    let bit = |(column, cell): (usize, &Sortable)| u32::from(**cell != *NULL_CELL) << column;
     cells.iter().enumerate().map(bit).sum()
 }
 

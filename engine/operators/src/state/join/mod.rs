@@ -24,7 +24,7 @@ use crate::codec::Reader;
 pub use due::Due;
 pub use load::Pages;
 pub use side::{NONE, Side};
-pub use sorted::{MOST_UNSORTED, NULL_CELL, Places, Standing, Value};
+pub use sorted::{MOST_UNSORTED, NULL_CELL, Places, Sortable, Standing};
 
 /// See the module.
 pub struct JoinTable {

@@ -24,9 +24,9 @@ const PLACE_BYTES: usize = 64;
 pub const NULL_CELL: &[u8] = &[0];
 
 /// The cell of one compared column, or those of several. No cell is the start of another.
-pub type Value = Box<[u8]>;
+pub type Sortable = Box<[u8]>;
 /// A value, a time and an entry.
-pub type Place = (Value, i64, u32);
+pub type Place = (Sortable, i64, u32);
 pub type Places = RangeInclusive<Place>;
 
 /// What a further partner means to an entry.
@@ -56,7 +56,7 @@ struct SortedKey {
     /// The entries whose value cannot be computed.
     failed: BTreeSet<u32>,
     /// The values of matched entries that may have no equal partner.
-    loose: BTreeSet<Value>,
+    loose: BTreeSet<Sortable>,
     /// The time at which settled entries start to age.
     settled_until_ms: i64,
     bytes: usize,
@@ -95,7 +95,13 @@ impl Sorted {
 
 impl View {
     /// Returns the bytes that it has grown by.
-    fn insert(&mut self, cells: &[Value], time_ms: i64, entry: u32, standing: Standing) -> usize {
+    fn insert(
+        &mut self,
+        cells: &[Sortable],
+        time_ms: i64,
+        entry: u32,
+        standing: Standing,
+    ) -> usize {
         let (mut value, mut nulls) = (Vec::new(), 0);
         for (column, cell) in cells.iter().enumerate() {
             if self.columns & (1 << column) != 0 {
@@ -160,7 +166,13 @@ impl Side {
     }
 
     /// Sorts an entry from [`Self::take_list`]. It has no `cells` if they cannot be computed.
-    pub fn sort(&mut self, entry: u32, cells: Option<&[Value]>, time_ms: i64, standing: Standing) {
+    pub fn sort(
+        &mut self,
+        entry: u32,
+        cells: Option<&[Sortable]>,
+        time_ms: i64,
+        standing: Standing,
+    ) {
         let slot = self.slot(entry);
         self.sorted.change(slot, |key| match cells {
             Some(cells) => {
@@ -276,14 +288,14 @@ impl Side {
     }
 
     /// Notes that the matched entries with this value may have no equal partner.
-    pub fn loosen(&mut self, slot: u32, value: &Value) {
+    pub fn loosen(&mut self, slot: u32, value: &Sortable) {
         self.sorted.change(slot, |key| {
             let is_new = key.loose.insert(value.clone());
             key.bytes += usize::from(is_new) * (value.len() + PLACE_BYTES);
         });
     }
 
-    pub fn take_loose(&mut self, slot: u32) -> BTreeSet<Value> {
+    pub fn take_loose(&mut self, slot: u32) -> BTreeSet<Sortable> {
         let mut loose = BTreeSet::new();
         self.sorted.change(slot, |key| {
             loose = std::mem::take(&mut key.loose);
