@@ -165,7 +165,7 @@ fn casts_convert_or_fail() {
             T::Date,
             "2020-01-02",
         ),
-        ("123".into(), T::Date, "0123-01-01"),
+        ("0123".into(), T::Date, "0123-01-01"),
         ("10:11:12".into(), T::Time(0), "10:11:12"),
         (
             "2020-01-02 03:04:05.6789".into(),
@@ -233,6 +233,7 @@ fn casts_convert_or_fail() {
         ("2020-01-01 10:00".into(), T::Timestamp(3)),
         ("2020-01-01 10:00:00".into(), T::Time(0)),
         ("123".into(), T::Timestamp(3)),
+        ("123".into(), T::Date),
         (months(3), T::Int),
         ("maybe".into(), T::Boolean),
         ("on".into(), T::Boolean),

@@ -303,6 +303,17 @@ fn savepoints_of_counted_subqueries() {
     store_savepoints(cases(&[], "subqueries"));
 }
 
+/// Their scripts get other types or values today.
+#[test]
+#[ignore = "writes fixtures"]
+fn savepoints_with_other_digits() {
+    let mut cases = cases(&[], "digits");
+    for (name, _) in &mut cases {
+        *name = name.replace("sql/digits/", "sql/replanned/");
+    }
+    store_savepoints(cases);
+}
+
 fn store_savepoints(cases: Vec<(String, String)>) {
     let site = LazyCell::new(Site::with_cluster);
     let record = |directory: &Path, text: &str| {
