@@ -95,6 +95,13 @@ impl<'a> Flow<'a> {
         &self.nodes[index].consumers
     }
 
+    /// Whether it is a join that only raises the errors of another one's key. No result depends on its state.
+    pub fn is_key_check(&self, index: usize) -> bool {
+        let node = &self.nodes[index];
+        node.consumers.is_empty()
+            && matches!(node.kind, Kind::Join(join) if join.kind() == v1::JoinKind::Semi)
+    }
+
     /// Whether an operator emits updates or deletions.
     pub fn is_updating(&self, index: usize) -> bool {
         self.nodes[index].is_updating

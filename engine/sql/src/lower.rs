@@ -12,6 +12,7 @@ pub(crate) mod graph;
 mod holding;
 mod identity;
 mod join;
+mod key_checks;
 mod lookup;
 mod match_arguments;
 mod match_recognize;
@@ -188,10 +189,16 @@ impl<'a> Lowering<'a> {
             }
             RelOp::WindowAggregate(aggregate) => self.window_aggregate(rel, aggregate)?,
             RelOp::GroupAggregate(group) => self.group_aggregate(rel, group)?,
-            RelOp::Join(join) => match self.multi_join(rel, join)? {
-                Some(node) => node,
-                None => self.join(rel, join)?,
-            },
+            RelOp::Join(join) => {
+                let node = match self.multi_join(rel, join)? {
+                    Some(node) => node,
+                    None => self.join(rel, join)?,
+                };
+                for check in key_checks::of(join) {
+                    self.lower(&check)?;
+                }
+                node
+            }
             RelOp::Python(python) => self.python(rel, python)?,
             RelOp::Unnest(unnest) => self.unnest(rel, unnest)?,
             RelOp::ChangelogNormalize(input, key, changes) => {

@@ -17,6 +17,7 @@ pub(crate) mod fold;
 pub(crate) mod guard;
 pub(crate) mod inputs;
 pub(crate) mod join;
+pub(crate) mod join_keys;
 pub(crate) mod keys;
 pub(crate) mod layout;
 pub(crate) mod lookup;

@@ -1,7 +1,6 @@
 //! Joins take the conditions of WHERE and ON out of their written order. This keeps those from failing on rows that they would not see.
 //!
-//! An equality that stays as it is may become a key that fails on any row of its input. An early one becomes a key that has no partner
-//! where it fails. See [`crate::rel::guard`].
+//! An equality that stays as it is may become a key that fails on any row of its input. For an early one, see [`crate::rel::join_keys`].
 
 use datafusion_expr::{BinaryExpr, Expr, Operator};
 

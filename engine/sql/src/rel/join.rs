@@ -1,14 +1,13 @@
 //! Joins, and how one is built from its keys and its remaining conditions.
 
 use datafusion_expr::Expr;
-use weir_expr::functions::attempt::or_null;
 use weir_proto::v1::JoinKind;
 
-use super::expr::{column, conjunction, type_of, without_sizing};
-use super::failure::can_fail;
-use super::inputs::{all_inputs, as_input_ref, input_ref, replace_inputs};
+use super::expr::conjunction;
+use super::inputs::{input_ref, replace_inputs};
+use super::join_keys::{Unkeyed, without_their_checks};
 use super::lookup::Settings;
-use super::{Column, Projection, Rel, RelOp, RelRef, TimeAttribute, expr_schema, guard, python};
+use super::{Column, Rel, RelOp, RelRef, TimeAttribute};
 use crate::error::Result;
 
 /// Left columns, then right columns; of SEMI and ANTI the left ones only.
@@ -96,8 +95,15 @@ pub(crate) struct Key {
     pub left: Expr,
     pub right: Expr,
     pub null_safe: bool,
-    /// A row on which the key fails has no partner, and is no error.
+    /// It follows a condition that may exclude the pairs of a row on which it fails.
     pub is_early: bool,
+}
+
+impl Key {
+    /// The side of the left input for 0, and of the right one for 1.
+    pub fn of(&self, input: usize) -> &Expr {
+        [&self.left, &self.right][input]
+    }
 }
 
 /// The parts of a join condition.
@@ -124,19 +130,16 @@ pub(crate) fn build(
         _ => left.window,
     };
     let null_safe = sides.keys.iter().map(|key| key.null_safe).collect();
-    let residual = without_checks_of_keys(sides.residual);
-    let keeps_left = matches!(kind, JoinKind::Left | JoinKind::Full | JoinKind::Anti);
-    let keeps_right = matches!(kind, JoinKind::Right | JoinKind::Full);
-    let guard = keeps_left
-        .then(|| guard_of_keys(&residual, &left, 0))
-        .flatten();
-    let keys = sides.keys.iter().map(|key| (&key.left, key.is_early));
-    let (left, left_keys) = with_keys(left, keys, guard.as_ref())?;
-    let guard = keeps_right
-        .then(|| guard_of_keys(&residual, &right, left_width))
-        .flatten();
-    let keys = sides.keys.iter().map(|key| (&key.right, key.is_early));
-    let (right, right_keys) = with_keys(right, keys, guard.as_ref())?;
+    let residual = without_their_checks(sides.residual);
+    let unkeyed = Unkeyed {
+        kind,
+        shape: &shape,
+        inputs: [&left, &right],
+        keys: &sides.keys,
+        residual: &residual,
+    };
+    let (left, left_keys) = unkeyed.keyed(0)?;
+    let (right, right_keys) = unkeyed.keyed(1)?;
     let (left_now, right_now) = (left.columns.len(), right.columns.len());
     let shift = |index: usize| {
         if index < left_width {
@@ -202,59 +205,4 @@ fn joined_columns(kind: JoinKind, shape: &JoinShape, left: &Rel, right: &Rel) ->
         }
     }
     columns
-}
-
-/// A key has not failed in any pair that it finds.
-fn without_checks_of_keys(residual: Vec<Expr>) -> Vec<Expr> {
-    let early = residual.iter().filter(|it| guard::is_early(it));
-    let early = Vec::from_iter(early.map(guard::written).cloned());
-    let is_needed = |it: &Expr| !guard::is_check(it) || early.contains(guard::written(it));
-    residual.into_iter().filter(is_needed).collect()
-}
-
-/// What the rest of a join condition asks of the input whose columns begin at `first`. If the join keeps that input's unmatched rows,
-/// this cannot filter them ahead of the keys.
-fn guard_of_keys(residual: &[Expr], input: &Rel, first: usize) -> Option<Expr> {
-    let columns = first..first + input.columns.len();
-    let is_own = |condition: &&Expr| {
-        all_inputs(condition, |index| columns.contains(&index))
-            && !condition.is_volatile()
-            && !python::is_called(condition)
-    };
-    let moved = |condition| replace_inputs(condition, |index| input_ref(index - first));
-    let own = residual.iter().filter(is_own).map(moved).collect();
-    conjunction(guard::all_in_two(own, &input.columns).0)
-}
-
-/// The relation with a column for each key; keys that are columns already need none. The flag is [`Key::is_early`].
-fn with_keys<'a>(
-    rel: RelRef,
-    keys: impl Iterator<Item = (&'a Expr, bool)>,
-    guard: Option<&Expr>,
-) -> Result<(RelRef, Vec<usize>)> {
-    let mut projection = Projection::of(&rel);
-    let schema = expr_schema(&rel.columns)?;
-    let mut positions = Vec::new();
-    let mut computed: Vec<(&Expr, usize)> = Vec::new();
-    for (key, is_early) in keys {
-        let known = computed.iter().find(|(known, _)| *known == key);
-        if let Some(at) = as_input_ref(key).or(known.map(|(_, at)| *at)) {
-            positions.push(at);
-            continue;
-        }
-        // A column that is cast to its own length keeps its name, by which the join finds its state.
-        let name = match as_input_ref(without_sizing(key)) {
-            Some(at) => rel.columns[at].name.clone(),
-            None => format!("$key{}", projection.exprs.len()),
-        };
-        let mut value = key.clone();
-        if (is_early || guard.is_some()) && can_fail(key, &rel.columns) {
-            value = or_null(value, guard.filter(|_| !is_early).cloned());
-        }
-        let column = column(&name, type_of(&value, &schema)?);
-        let at = projection.push(value, column);
-        computed.push((key, at));
-        positions.push(at);
-    }
-    Ok((projection.extending(rel), positions))
 }

@@ -1,0 +1,105 @@
+//! Raises the error of a join key that follows another condition on both inputs, as in `a.k = b.k AND CAST(a.s AS INT) = b.n`.
+//!
+//! The join never brings a row whose key fails to the partners that make this an error. A semi join beside it does: it gets only those
+//! rows, and the columns of the other input that the rest of the condition reads. It emits nothing, and has no consumer.
+
+use datafusion_expr::Expr;
+use weir_dataflow::types::{LogicalField, LogicalType};
+use weir_expr::coerce::types::STRING;
+use weir_expr::functions::attempt::{FAILURE_COLUMN, check, failure, or_null, postponed};
+use weir_proto::v1::JoinKind;
+
+use crate::rel::expr::{column, conjunction, literal_expr};
+use crate::rel::inputs::{input_ref, replace_inputs};
+use crate::rel::join_keys::needing_check;
+use crate::rel::{Join, JoinShape, Projection, Rel, RelOp, RelRef};
+
+/// The semi joins that a join needs.
+pub(super) fn of(join: &Join) -> Vec<RelRef> {
+    let keys = (0..join.left_keys.len()).filter(|_| join.shape == JoinShape::Regular);
+    let all = keys.flat_map(|key| [0, 1].map(|input| of_key(join, input, key)));
+    all.flatten().collect()
+}
+
+fn input_of(join: &Join, input: usize) -> (&RelRef, &[usize]) {
+    if input == 0 {
+        (&join.left, &join.left_keys)
+    } else {
+        (&join.right, &join.right_keys)
+    }
+}
+
+fn unchecked_key(join: &Join, input: usize, key: usize) -> Option<&Expr> {
+    let (rel, keys) = input_of(join, input);
+    match &rel.op {
+        RelOp::Calc(_, _, projection) => needing_check(&projection[keys[key]]),
+        _ => None,
+    }
+}
+
+fn of_key(join: &Join, input: usize, key: usize) -> Option<RelRef> {
+    let (own, own_keys) = input_of(join, input);
+    let (other, other_keys) = input_of(join, 1 - input);
+    let failing = failing_rows(own, unchecked_key(join, input, key)?)?;
+    // A later key that has failed too must not hide this one.
+    let is_reliable = |at: &usize| {
+        *at < key || (*at > key && (0..2).all(|input| unchecked_key(join, input, *at).is_none()))
+    };
+    let keys = Vec::from_iter((0..own_keys.len()).filter(is_reliable));
+
+    let width = join.left.columns.len();
+    let in_input = |index: usize| match index.checked_sub(width) {
+        Some(at) => (1, at),
+        None => (0, index),
+    };
+    let mut partners = Projection::default();
+    let mut place_of = |at: usize| partners.add(input_ref(at), other.columns[at].clone());
+    let right_keys = keys.iter().map(|at| place_of(other_keys[*at])).collect();
+    let rest = join.condition.as_ref().map(|condition| {
+        replace_inputs(condition, |index| match in_input(index) {
+            (of, at) if of == input => input_ref(at),
+            (_, at) => input_ref(failing.columns.len() + place_of(at)),
+        })
+    });
+    // Rows without columns cannot be counted.
+    if partners.exprs.is_empty() {
+        let field = LogicalField::not_null(LogicalType::Boolean);
+        partners.push(literal_expr(true.into()), column("$row", field));
+    }
+    let raised = postponed(literal_expr(true.into()), input_ref(own.columns.len()));
+    let mut state_ttl_ms = join.state_ttl_ms;
+    state_ttl_ms.rotate_left(input);
+    let columns = failing.columns.clone();
+    let semi = Join {
+        kind: JoinKind::Semi,
+        shape: join.shape.clone(),
+        left: failing,
+        right: partners.over(other.clone()),
+        left_keys: keys.iter().map(|at| own_keys[*at]).collect(),
+        right_keys,
+        null_safe: keys.iter().map(|at| join.null_safe[*at]).collect(),
+        condition: conjunction(rest.into_iter().chain([check(raised)])),
+        state_ttl_ms,
+    };
+    Some(Rel::new(RelOp::Join(semi), columns, None))
+}
+
+/// The rows of a projection on which a key fails, with the message in a last column.
+fn failing_rows(rel: &Rel, key: &Expr) -> Option<RelRef> {
+    let RelOp::Calc(input, filter, projection) = &rel.op else {
+        return None;
+    };
+    // The key fails where it exceeds its type, although a wide number would not.
+    let message = failure(vec![or_null(key.clone(), Some(literal_expr(true.into())))]);
+    let filter = conjunction(
+        filter
+            .iter()
+            .cloned()
+            .chain([message.clone().is_not_null()]),
+    );
+    let projection = projection.iter().cloned().chain([message]).collect();
+    let mut columns = rel.columns.clone();
+    columns.push(column(FAILURE_COLUMN, LogicalField::nullable(STRING)));
+    let calc = RelOp::Calc(input.clone(), filter, projection);
+    Some(Rel::new(calc, columns, None))
+}
