@@ -50,7 +50,8 @@ pub(crate) fn needs_counted_subqueries(graph: &v1::JobGraph, manifest: &v1::Mani
             && decode_schema(&operator.output_schema)
                 .is_ok_and(|schema| schema.column_with_name("$count").is_some())
     };
-    let was_counted = |old: v1::JobGraph| old.operators().any(counts);
+    let was_counted =
+        |old: v1::JobGraph| !old.has_uncounted_subquery && old.operators().any(counts);
     graph.has_uncounted_subquery
         && read_graph(&manifest.graph).is_ok_and(|old| old.is_none_or(was_counted))
 }
