@@ -16,10 +16,11 @@ use crate::error::{Result, SqlError};
 use crate::optimize::determinism::stored;
 use crate::optimize::materialize::{merging_option, one_a_key};
 use crate::rel::expr::without_sizing;
+use crate::rel::fold::fold;
 use crate::rel::inputs::as_input_ref;
 use crate::rel::rank::{self, RankKind};
 use crate::rel::sink::SinkPlan;
-use crate::rel::{KeyedChanges, Rel, RelOp, RelRef, determinism, keys};
+use crate::rel::{KeyedChanges, Rel, RelOp, RelRef, determinism, expr_schema, keys};
 
 /// The sinks in their order. Combined ones are in the place of the first.
 pub(super) fn combine(context: &PlanContext<'_>, sinks: Vec<SinkPlan>) -> Result<Vec<SinkPlan>> {
@@ -55,7 +56,7 @@ struct Writer<'a> {
     plan: &'a SinkPlan,
     deletes: bool,
     /// For each column of the key, the value that all rows have in it, if there is one.
-    constants: Vec<Option<&'a ScalarValue>>,
+    constants: Vec<Option<ScalarValue>>,
 }
 
 impl<'a> Writer<'a> {
@@ -72,10 +73,12 @@ impl<'a> Writer<'a> {
 
     fn races_with(&self, other: &Self, context: &PlanContext<'_>) -> bool {
         let (ours, theirs) = (self.plan, other.plan);
-        let differ = |(ours, theirs): (&Option<&ScalarValue>, &Option<&ScalarValue>)| {
-            ours.zip(*theirs).is_some_and(|(ours, theirs)| {
-                ours.data_type() == theirs.data_type() && ours != theirs
-            })
+        let differ = |(ours, theirs): (&Option<ScalarValue>, &Option<ScalarValue>)| {
+            ours.as_ref()
+                .zip(theirs.as_ref())
+                .is_some_and(|(ours, theirs)| {
+                    ours.data_type() == theirs.data_type() && ours != theirs
+                })
         };
         let is_same_table = || {
             let connectors = context.connectors();
@@ -109,7 +112,7 @@ fn only_replaces(rel: &Rel) -> bool {
 }
 
 /// The text, integer or Boolean that a column has in all rows. Different values of these types are different keys.
-fn constant(rel: &Rel, column: usize) -> Option<&ScalarValue> {
+fn constant(rel: &Rel, column: usize) -> Option<ScalarValue> {
     let (input, expr) = match &rel.op {
         RelOp::Calc(input, _, projection) => (input, without_sizing(&projection[column])),
         op => {
@@ -117,8 +120,11 @@ fn constant(rel: &Rel, column: usize) -> Option<&ScalarValue> {
             return constant(input, *keys.get(column)?);
         }
     };
-    let Expr::Literal(value, _) = expr else {
-        return constant(input, as_input_ref(expr)?);
+    if let Some(below) = as_input_ref(expr) {
+        return constant(input, below);
+    }
+    let Expr::Literal(value, _) = fold(expr.clone(), &expr_schema(&input.columns).ok()?) else {
+        return None;
     };
     let is_exact = matches!(value, ScalarValue::Utf8(_) | ScalarValue::Boolean(_));
     (is_exact || value.data_type().is_integer()).then_some(value)
