@@ -5,9 +5,9 @@
 use std::collections::BTreeSet;
 
 use datafusion_common::ScalarValue;
-use datafusion_expr::Expr;
 use weir_common::settings::UPSERT_MATERIALIZE;
 use weir_dataflow::agg::LAST_ROW;
+use weir_expr::tree;
 
 use crate::bind::query::union;
 use crate::budget;
@@ -16,11 +16,11 @@ use crate::error::{Result, SqlError};
 use crate::optimize::determinism::stored;
 use crate::optimize::materialize::{merging_option, one_a_key};
 use crate::rel::expr::without_sizing;
-use crate::rel::fold::fold;
+use crate::rel::fold::{evaluate, varies};
 use crate::rel::inputs::as_input_ref;
 use crate::rel::rank::{self, RankKind};
 use crate::rel::sink::SinkPlan;
-use crate::rel::{KeyedChanges, Rel, RelOp, RelRef, determinism, expr_schema, keys};
+use crate::rel::{KeyedChanges, Rel, RelOp, RelRef, determinism, keys};
 
 /// The sinks in their order. Combined ones are in the place of the first.
 pub(super) fn combine(context: &PlanContext<'_>, sinks: Vec<SinkPlan>) -> Result<Vec<SinkPlan>> {
@@ -123,9 +123,10 @@ fn constant(rel: &Rel, column: usize) -> Option<ScalarValue> {
     if let Some(below) = as_input_ref(expr) {
         return constant(input, below);
     }
-    let Expr::Literal(value, _) = fold(expr.clone(), &expr_schema(&input.columns).ok()?) else {
+    if tree::nodes(expr).any(varies) {
         return None;
-    };
+    }
+    let value = evaluate(expr).ok()?;
     let is_exact = matches!(value, ScalarValue::Utf8(_) | ScalarValue::Boolean(_));
     (is_exact || value.data_type().is_integer()).then_some(value)
 }

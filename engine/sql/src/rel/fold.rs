@@ -70,7 +70,7 @@ fn to_literal(expr: &Expr, schema: &DFSchema) -> Option<Expr> {
 }
 
 /// Whether the node itself, apart from its operands, can differ between rows or over time.
-fn varies(node: &Expr) -> bool {
+pub(crate) fn varies(node: &Expr) -> bool {
     match node {
         Expr::Column(_) => true,
         Expr::ScalarFunction(call) => {
