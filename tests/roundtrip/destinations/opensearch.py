@@ -96,7 +96,7 @@ def indexed_like(source, indexed):
 
 
 class OpenSearch(Destination):
-    unsupported = ("INTERVAL", "UUID", "ARRAY<UUID>")
+    unsupported = ("INTERVAL",)
 
     def __init__(self, servers):
         self.port = servers.start("opensearch", "OPENSEARCH_PORT")

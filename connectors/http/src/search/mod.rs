@@ -66,6 +66,10 @@ impl ConnectorFactory for Factory {
         true
     }
 
+    fn supports_uuid(&self) -> bool {
+        true
+    }
+
     fn option_classes(&self) -> Vec<OptionClass> {
         [
             option_classes::SEARCH,

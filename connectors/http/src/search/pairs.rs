@@ -264,7 +264,7 @@ impl NewField {
     /// Returns `None` if the type does not determine the field.
     pub(super) fn of(column: &LogicalType) -> Option<Self> {
         Some(match column {
-            LogicalType::Null | LogicalType::Variant | LogicalType::Uuid => return None,
+            LogicalType::Null | LogicalType::Variant => return None,
             LogicalType::Array(element) => return Self::of(&element.logical_type),
             LogicalType::Row(_) | LogicalType::Map(..) | LogicalType::Multiset(_) => Self::object(),
             LogicalType::Boolean => Self::of_type("boolean", "boolean"),
@@ -281,9 +281,10 @@ impl NewField {
                 Self::of_type("double", "double")
             }
             LogicalType::Decimal(..) => Self::of_type("double", "double").with_keyword(),
-            LogicalType::Char(_) | LogicalType::VarChar(_) | LogicalType::Time(_) => {
-                Self::of_type("string", "text").with_keyword()
-            }
+            LogicalType::Char(_)
+            | LogicalType::VarChar(_)
+            | LogicalType::Time(_)
+            | LogicalType::Uuid => Self::of_type("string", "text").with_keyword(),
             LogicalType::Binary(_) | LogicalType::VarBinary(_) => Self::of_type("string", "binary"),
             LogicalType::Date | LogicalType::Timestamp(..=3) | LogicalType::TimestampLtz(..=3) => {
                 Self::of_type("date", "date")

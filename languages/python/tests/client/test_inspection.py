@@ -1,6 +1,7 @@
 """Samples, state queries and stacks."""
 
 import re
+import uuid
 
 import pytest
 from support import ENDLESS, eventually
@@ -23,6 +24,23 @@ def test_the_stack_of_a_hanging_function(session):
         assert job.status().restarts == 0
     finally:
         job.cancel()
+
+
+@pytest.mark.long
+def test_uuids_in_the_state_of_an_application(remote, tmp_path):
+    key, value = uuid.UUID(int=1), uuid.UUID(int=2**128 - 1)
+    script = tmp_path / "identified.sql"
+    ids = f"SELECT IF(n IS NULL, NULL, UUID '{key}') AS k, IF(n IS NULL, NULL, UUID '{value}') AS v FROM ticks"
+    sink = "CREATE TEMPORARY TABLE sink (v UUID) WITH ('connector' = 'blackhole')"
+    script.write_text(f"{ENDLESS}; {sink}; INSERT INTO sink SELECT MAX(v) FROM ({ids}) GROUP BY k")
+    application = remote.applications.deploy(script).application
+    try:
+        application.sample(rows=1, duration=60)
+        application.snapshot("seen")
+        rows = application.query_state("SELECT k, `MAX(v)` AS v FROM group_aggregate_groups", snapshot="seen")
+        assert rows == [{"k": str(key), "v": str(value)}]
+    finally:
+        application.delete()
 
 
 def test_the_rows_and_state_of_an_application(remote, tmp_path):
