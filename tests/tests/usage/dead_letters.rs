@@ -115,6 +115,29 @@ fn one_bad_row_leaves_the_others_alone() {
     }
 }
 
+#[test]
+fn a_row_that_an_expression_does_not_reach_is_no_letter() {
+    let window =
+        "FROM TUMBLE(TABLE t, DESCRIPTOR(ts), INTERVAL '1' DAY) GROUP BY window_start, window_end";
+    let filtered = format!(
+        "SELECT COUNT(*) * 10 + COALESCE(SUM(CAST(s AS INT)) FILTER (WHERE id = 1), 0) {window}"
+    );
+    let joined = "SELECT id FROM t JOIN (VALUES (1)) b (k) ON id = k WHERE CAST(s AS INT) > 0";
+    for (query, rows) in [(filtered.as_str(), "+I[25]"), (joined, "+I[1]")] {
+        assert_eq!(
+            failures(&["5", "n/a"], query),
+            (rows.to_owned(), Vec::new())
+        );
+    }
+}
+
+#[test]
+fn a_failing_condition_takes_no_row_from_other_readers_of_its_table() {
+    let query = "SELECT id FROM t WHERE CAST(s AS INT) > 9 UNION ALL SELECT id FROM t WHERE id = 2";
+    let (rows, letters) = failures(&["5", "n/a"], query);
+    assert_eq!((rows.as_str(), letters.len()), ("+I[2]", 1));
+}
+
 /// Runs a query on rows with these values of `s`, and returns its output and the records of its letters.
 fn failures(values: &[&str], query: &str) -> (String, Vec<Value>) {
     let record = |(value, id): (&&str, i32)| {

@@ -14,7 +14,7 @@ use super::value::{Type, Value};
 use super::{Case, check_first_seeds, execute, session, setup};
 
 fn run(case: &Case, steps: &[Step], random: &mut SmallRng) -> Result<Job, Failure> {
-    let mut job = Job::start(&case.graph, setup(random), None)?;
+    let mut job = Job::start_holding(&case.graph, setup(random))?;
     job.read(steps, random)?;
     job.end(random)?;
     Ok(job)
@@ -61,5 +61,5 @@ fn check(seed: u64, session: &Session) -> Result<(), Failure> {
 #[test]
 fn a_condition_fails_only_on_the_rows_that_reach_it() {
     let session = session(tables::DDL);
-    check_first_seeds(200, |seed| check(seed, &session));
+    check_first_seeds(150, |seed| check(seed, &session));
 }

@@ -9,7 +9,10 @@ use rand::RngExt;
 use rand::rngs::SmallRng;
 use weir_common::clock::Clock;
 use weir_common::key_group::{key_group_of_hash, subtask_of};
+use weir_dataflow::OperatorInfo;
+use weir_dataflow::held::lifecycle::{Agreement, decide};
 use weir_dataflow::key::KeyEncoder;
+use weir_dataflow::row_problems::RowProblems;
 use weir_dataflow::schema::decode_schema;
 use weir_dataflow::testing::{Harness, HarnessSnapshot, open_context};
 use weir_dataflow::{
@@ -67,6 +70,8 @@ struct Subtask {
     source: Option<Source>,
     /// With their uids.
     operators: Vec<(String, Harness)>,
+    /// Of the operators that hold their failing rows.
+    holding: Vec<OperatorInfo>,
     /// By channel: how far event time has come there.
     watermarks: BTreeMap<usize, i64>,
     watermark: i64,
@@ -86,6 +91,7 @@ pub struct Job {
     channels: Vec<Channel>,
     encoders: Vec<Option<KeyEncoder>>,
     pub results: Vec<(RowKind, Row)>,
+    holds_failures: bool,
 }
 
 impl Job {
@@ -100,6 +106,27 @@ impl Job {
         from: Option<&Snapshot>,
         lookups: Lookups<'_>,
     ) -> Result<Self> {
+        Self::open_all(graph, setup, from, lookups, false)
+    }
+
+    /// A job whose operators hold their failing rows until [`Self::end`]. Its snapshots lack them.
+    pub fn start_holding(graph: &v1::JobGraph, setup: Setup) -> Result<Self> {
+        Self::open_all(
+            graph,
+            setup,
+            None,
+            &|_| panic!("the job has a lookup join"),
+            true,
+        )
+    }
+
+    fn open_all(
+        graph: &v1::JobGraph,
+        setup: Setup,
+        from: Option<&Snapshot>,
+        lookups: Lookups<'_>,
+        holds_failures: bool,
+    ) -> Result<Self> {
         let mut graph = graph.clone();
         for vertex in &mut graph.vertices {
             if !vertex.fixed_parallelism {
@@ -111,6 +138,7 @@ impl Job {
             channels: Vec::new(),
             encoders: Vec::new(),
             results: Vec::new(),
+            holds_failures,
             graph,
         };
         for edge in &job.graph.edges {
@@ -181,6 +209,7 @@ impl Job {
         let mut subtask = Subtask {
             source: None,
             operators: Vec::new(),
+            holding: Vec::new(),
             watermarks: channels
                 .filter(|(_, channel)| into(channel))
                 .map(|(index, _)| (index, i64::MIN))
@@ -198,6 +227,10 @@ impl Job {
             context.memory_bytes = setup.memory_bytes;
             context.info.max_parallelism = self.graph.max_parallelism;
             context.info.uid = operator.uid.as_str().into();
+            if self.holds_failures {
+                context.info.row_problems = RowProblems::default().of_operator(operator);
+                subtask.holding.push(context.info.clone());
+            }
             if let Some(Kind::Source(spec)) = &operator.kind {
                 let events = Events::default();
                 let mut source =
@@ -517,6 +550,8 @@ impl Job {
                 }
             }
         }
-        self.settle(random)
+        self.settle(random)?;
+        let mut holding = self.subtasks.iter().flatten().flat_map(|it| &it.holding);
+        holding.try_for_each(|info| decide(info, Agreement::End))
     }
 }

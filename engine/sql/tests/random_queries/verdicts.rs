@@ -115,6 +115,18 @@ fn try_cast_keeps_all_kinds_of_state() {
 }
 
 #[test]
+fn try_cast_does_not_reach_the_failing_rows_that_a_join_has_stored() {
+    let join = "INSERT INTO log SELECT s.shop FROM sales s JOIN returns r ON s.shop = r.shop WHERE CAST(s.code AS INT) > 0";
+    let edit = ("CAST(", "TRY_CAST(");
+    check("from now on", &[(join, edit, "may have failed on rows")]);
+    let view =
+        "INSERT INTO keyed SELECT shop, COUNT(*) FROM (SELECT *, UPPER(code) AS name FROM sales)
+                WHERE name <> 'A' AND CAST(code AS INT) > 0 GROUP BY shop";
+    let filter = "INSERT INTO keyed SELECT shop, SUM(CAST(code AS INT)) FILTER (WHERE amount > 0) FROM sales GROUP BY shop";
+    check("exact", &[(view, edit, ""), (filter, edit, "")]);
+}
+
+#[test]
 fn everyday_edits_are_exact() {
     let cast = "INSERT INTO keyed SELECT shop, SUM(CAST(code AS INT)) FROM sales GROUP BY shop";
     let union =

@@ -303,6 +303,12 @@ fn savepoints_of_counted_subqueries() {
     store_savepoints(cases(&[], "subqueries"));
 }
 
+#[test]
+#[ignore = "writes fixtures"]
+fn savepoints_of_unguarded_expressions() {
+    store_savepoints(cases(&[], "guards"));
+}
+
 /// Their scripts get other types or values today.
 #[test]
 #[ignore = "writes fixtures"]
