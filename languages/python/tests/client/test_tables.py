@@ -53,6 +53,12 @@ def test_uuids_reach_pandas_at_every_depth(session):
     assert frame.to_dict("records") == [{"n": 1, "u": value, "a": [value], "m": {"k": value}}]
 
 
+def test_a_python_function_refuses_a_uuid(session):
+    session.register_function(weir.udf(lambda value: str(value), result_type="STRING"), "shown")
+    with pytest.raises(weir.SqlError, match="cannot take an argument of type UUID"):
+        session.sql("SELECT shown(ARRAY[UUID_V4()])").to_arrow()
+
+
 def test_pandas_and_polars_frames_replace_each_other(session):
     frame = pd.DataFrame({"k": ["a", None], "v": [1.5, np.nan], "c": pd.Categorical(["x", "y"])}, index=pd.Index([7, 8], name="id"))
     session.register_table("t", frame)
