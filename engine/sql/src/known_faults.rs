@@ -90,7 +90,7 @@ fn racing_sinks(graph: &JobGraph) -> Option<String> {
         let earlier = deleting.insert((&sink.table, &sink.options), deletes)?;
         (earlier || deletes).then(|| {
             format!(
-                "each INSERT into '{}' has its own sink, which can delete a row that has moved to another INSERT",
+                "each INSERT into '{}' has its own sink, so a row would be lost if it moved from one INSERT to another",
                 sink.table
             )
         })

@@ -91,7 +91,7 @@ pub(crate) fn plan_query(context: &PlanContext<'_>, query: &ast::Query) -> Resul
 fn query_job(context: &PlanContext<'_>, query: &ast::Query) -> Result<PlannedQuery> {
     let options = context.options;
     let rel = Binder::new(context).query(query)?;
-    let (rel, order) = result_order::expose(rel, query, options.exposes_result_order);
+    let (rel, order) = result_order::expose(context, rel, query)?;
     let sinks = vec![collected(context, &rel)?];
     let plan = physical_plan(context, sinks, None)?;
     let options = &if bridge::reads_cdc(&plan.nodes) {

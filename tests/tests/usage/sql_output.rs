@@ -41,7 +41,7 @@ fn the_first_rows_by_an_order_are_printed_in_that_order() {
           'fields.n.start' = '1', 'fields.n.end' = '5000');
         SELECT n FROM t ORDER BY n DESC LIMIT 3;
         SELECT n FROM t WHERE n < 13 ORDER BY MOD(n * 5, 13) DESC LIMIT 3;
-        (SELECT MOD(n, 7) AS k FROM t GROUP BY MOD(n, 7) ORDER BY SUM(n) DESC LIMIT 3);";
+        (SELECT MOD(n, 7) AS k FROM t GROUP BY MOD(n, 7) ORDER BY SUM(n * 10000) DESC LIMIT 3);";
     assert_eq!(
         output(&["--format", "csv"], script),
         "n\n5000\n4999\n4998\nn\n5\n10\n2\nk\n2\n1\n0\n"

@@ -7,9 +7,10 @@ use weir_dataflow::types::{LogicalField, LogicalType};
 use weir_expr::coerce::case;
 
 use crate::error::Result;
-use crate::rel::expr::{column, conjunction, literal_expr, without_sizing};
-use crate::rel::inputs::{all_inputs, as_input_ref, input_ref};
-use crate::rel::keys::unique_key;
+use crate::rel::expr::{column, conjunction, conjuncts, literal_expr};
+use crate::rel::failure::can_fail;
+use crate::rel::inputs::{all_inputs, input_ref};
+use crate::rel::keys::{preserved_column, unique_key};
 use crate::rel::{Projection, Rel, RelOp, RelRef};
 
 /// Calls `by_version` with all versions of `right`. `conditions` are over the columns of both inputs.
@@ -44,13 +45,16 @@ fn with_mark(rel: &RelRef) -> Option<RelRef> {
     let earlier_mark = marked_input
         .as_ref()
         .map(|_| input_ref(input.columns.len()));
-    let passes = conjunction(earlier_mark.into_iter().chain(filter.clone()))?;
+    // Outside WHERE, a condition protects only those after it.
+    let mut own = Vec::from_iter(filter.iter().flat_map(conjuncts));
+    own.sort_by_key(|condition| can_fail(condition, &input.columns));
+    let passes = conjunction(earlier_mark.into_iter().chain(own))?;
     let mut marked = Projection::default();
     for (expr, described) in projection.iter().zip(&rel.columns) {
         let mut described = described.clone();
         let mut expr = expr.clone();
         // The query computes nothing for the rows that it excludes.
-        if as_input_ref(without_sizing(&expr)).is_none() && described.time.is_none() {
+        if preserved_column(&expr).is_none() && described.time.is_none() {
             expr = case(vec![(passes.clone(), expr)], None);
             described.field.nullable = true;
         }

@@ -2,8 +2,12 @@
 
 use arrow::compute::SortOptions;
 use sqlparser::ast::{Query, SetExpr};
+use weir_dataflow::types::LogicalType;
 
-use crate::rel::{RelOp, RelRef};
+use crate::context::PlanContext;
+use crate::error::Result;
+use crate::rel::expr::coerce_built_in;
+use crate::rel::{Projection, RelOp, RelRef, expr_schema};
 
 /// How a client sorts the rows that remain of a changelog.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -14,18 +18,22 @@ pub struct ResultOrder {
     pub hidden_columns: usize,
 }
 
-/// If `wanted`, the relation of `query` with all its sort keys as columns, and their order.
-pub(super) fn expose(rel: RelRef, query: &Query, wanted: bool) -> (RelRef, ResultOrder) {
+/// If the session asks for it, the relation of `query` with all its sort keys as columns, and their order.
+pub(super) fn expose(
+    context: &PlanContext<'_>,
+    rel: RelRef,
+    query: &Query,
+) -> Result<(RelRef, ResultOrder)> {
     let sorted = match &rel.op {
         // ORDER BY adds this projection only to remove sort keys.
         RelOp::Calc(input, ..) => input,
         _ => &rel,
     };
     let RelOp::Rank(rank) = &sorted.op else {
-        return (rel, ResultOrder::default());
+        return Ok((rel, ResultOrder::default()));
     };
-    if !wanted || !has_order(query) {
-        return (rel, ResultOrder::default());
+    if !context.options.exposes_result_order || !has_order(query) {
+        return Ok((rel, ResultOrder::default()));
     }
     let keys = rank.order.iter().map(|key| {
         let options = SortOptions::new(key.descending, key.nulls_first);
@@ -35,7 +43,27 @@ pub(super) fn expose(rel: RelRef, query: &Query, wanted: bool) -> (RelRef, Resul
         keys: keys.collect(),
         hidden_columns: sorted.columns.len().saturating_sub(rel.columns.len()),
     };
-    (sorted.clone(), order)
+    Ok((with_wide_keys(context, sorted, rel.columns.len())?, order))
+}
+
+/// A sort key that is not shown need not fit its type, but a column of the result must.
+fn with_wide_keys(context: &PlanContext<'_>, sorted: &RelRef, shown: usize) -> Result<RelRef> {
+    if sorted.columns.len() <= shown {
+        return Ok(sorted.clone());
+    }
+    let schema = expr_schema(&sorted.columns)?;
+    let mut projection = Projection::of(sorted);
+    let columns = projection.exprs.iter_mut().zip(&mut projection.columns);
+    for (expr, column) in columns.skip(shown) {
+        column.field.logical_type = match column.field.logical_type {
+            LogicalType::TinyInt | LogicalType::SmallInt | LogicalType::Int => LogicalType::BigInt,
+            LogicalType::Decimal(..38, scale) => LogicalType::Decimal(38, scale),
+            _ => continue,
+        };
+        let cast = weir_expr::coerce::implicit(expr.clone(), &column.field);
+        *expr = coerce_built_in(context, cast, &schema)?.0;
+    }
+    Ok(projection.over(sorted.clone()))
 }
 
 fn has_order(query: &Query) -> bool {
