@@ -57,7 +57,7 @@ pub fn fates(
                 "the built-in sink replaces the connector jar, whose output is committed".to_owned()
             }
             None if matching.obsolete.contains(uid) && old.operator_name == "Join" => {
-                "it is no longer needed, because it only checked a join key".to_owned()
+                "it is no longer needed, because it only checked another join".to_owned()
             }
             None if matching.obsolete.contains(uid) => {
                 "it is no longer needed, because the sink is updated by the key of its input"

@@ -95,8 +95,8 @@ impl<'a> Flow<'a> {
         &self.nodes[index].consumers
     }
 
-    /// Whether it is a join that only raises the errors of another one's key. No result depends on its state.
-    pub fn is_key_check(&self, index: usize) -> bool {
+    /// Whether it is a join that only raises the errors of another one's keys or inputs. No result depends on its state.
+    pub fn is_join_check(&self, index: usize) -> bool {
         let node = &self.nodes[index];
         node.consumers.is_empty()
             && matches!(node.kind, Kind::Join(join) if join.kind() == v1::JoinKind::Semi)

@@ -104,7 +104,7 @@ pub(crate) struct Matching {
     successors: BTreeMap<String, Successor>,
     /// For an operator without a successor: the one in its place, and how that differs.
     replacements: BTreeMap<String, Replacement>,
-    /// Operators of the snapshot whose state is no longer needed, because their sink is now fed by its own key, or they only checked a join key.
+    /// Operators of the snapshot whose state is no longer needed, because their sink is now fed by its own key, or they only checked another join.
     pub obsolete: BTreeSet<String>,
     /// By the operator's position in the flow.
     pub objections: BTreeMap<usize, Vec<Objection>>,
@@ -238,7 +238,7 @@ impl Matching {
             Ok(())
         })?;
         let checks = context.unmatched();
-        let checks = checks.filter(|old| previous.flow.is_key_check(old.stage.index));
+        let checks = checks.filter(|old| previous.flow.is_join_check(old.stage.index));
         let checks = Vec::from_iter(checks.map(|old| old.uid().to_owned()));
         context.matching.obsolete.extend(checks);
         jars::follow_tables(&mut context);
@@ -510,7 +510,7 @@ impl<'a> Context<'a> {
                 findings.limitations.push(clause);
             }
             Kind::Sink(sink) if sink.connector == "collect" => {}
-            _ if feeds.is_empty() || self.flow.is_key_check(stage.index) => {}
+            _ if feeds.is_empty() || self.flow.is_join_check(stage.index) => {}
             Kind::Sink(sink) => {
                 let clause = format!("table '{}' receives only new changes", sink.table);
                 findings.gaps.push(clause);

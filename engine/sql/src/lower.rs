@@ -12,7 +12,7 @@ pub(crate) mod graph;
 mod holding;
 mod identity;
 mod join;
-mod key_checks;
+mod join_checks;
 mod lookup;
 mod match_arguments;
 mod match_recognize;
@@ -194,7 +194,7 @@ impl<'a> Lowering<'a> {
                     Some(node) => node,
                     None => self.join(rel, join)?,
                 };
-                for check in key_checks::of(join) {
+                for check in join_checks::of(join) {
                     self.lower(&check)?;
                 }
                 node

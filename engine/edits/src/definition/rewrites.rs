@@ -249,6 +249,10 @@ pub(super) fn function(
         }
         (EARLY, [condition]) => return early(condition),
         (CHECK, _) => return Definition::new(Op::Check, operands, data_type, &text),
+        // It drops the rows that fail, which are an error only for the join beside it.
+        (OR_NULL, [check, ..]) if *check.op() == Op::Check => {
+            return Definition::new(Op::Check, Vec::new(), data_type, &text);
+        }
         (OR_NULL, [value, ..]) => return wrapped(Op::Attempt, vec![value.clone()], data_type),
         (POSTPONED, [value, _]) => return value.clone(),
         (FAILURE, _) => {

@@ -190,6 +190,9 @@ impl PushDown {
             JoinKind::Inner => {
                 guard::split_at_python(guard::joined([own, above].concat()), &columns)
             }
+            JoinKind::Semi | JoinKind::Anti if join.shape == JoinShape::Regular => {
+                (with_checks_beside(&mut join, own), above)
+            }
             _ => (own, above),
         };
         join.condition = conjunction(own);
@@ -198,6 +201,26 @@ impl PushDown {
             above,
         )
     }
+}
+
+/// Takes the checks of single inputs out of the condition of a semi or anti join, and returns the rest. With them, the join would store
+/// more than keys, and could not stop at the first partner.
+fn with_checks_beside(join: &mut Join, mut conditions: Vec<Expr>) -> Vec<Expr> {
+    let width = join.left.columns.len();
+    let mut checked = |input: &mut RelRef, first: usize| {
+        let columns = first..first + input.columns.len();
+        let is_own = |condition: &mut Expr| {
+            guard::is_check(condition) && all_inputs(condition, |at| columns.contains(&at))
+        };
+        let own = conditions.extract_if(.., is_own);
+        let own = own.map(|check| replace_inputs(&check, |at| input_ref(at - first)));
+        *input = filter_by(input.clone(), own.map(guard::beside).collect());
+    };
+    checked(&mut join.right, width);
+    if join.kind == JoinKind::Semi {
+        checked(&mut join.left, 0);
+    }
+    conditions
 }
 
 /// For an operation with one input.

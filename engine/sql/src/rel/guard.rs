@@ -10,7 +10,7 @@ use datafusion_common::ScalarValue;
 use datafusion_common::metadata::FieldMetadata;
 use datafusion_expr::Expr;
 use weir_expr::coerce::case;
-use weir_expr::functions::attempt::{self, CHECK, EARLY};
+use weir_expr::functions::attempt::{self, CHECK, EARLY, OR_NULL};
 use weir_expr::tree::{self, is_call};
 
 use super::expr::{conjunction, conjuncts, is_cheap, literal_expr};
@@ -98,6 +98,26 @@ pub(crate) fn joined(conditions: Vec<Expr>) -> Vec<Expr> {
     conditions.into_iter().filter_map(join).collect()
 }
 
+/// A key or a check directly in front of a regular join. It is NULL where it fails, and a second join beside that one raises the error.
+pub(crate) fn beside(value: Expr) -> Expr {
+    attempt::or_null(value, Some(literal_expr(false.into())))
+}
+
+/// The argument of [`beside`].
+pub(crate) fn as_beside(expr: &Expr) -> Option<&Expr> {
+    let Expr::ScalarFunction(call) = expr else {
+        return None;
+    };
+    match (call.name(), call.args.as_slice()) {
+        (OR_NULL, [value, needed]) if *needed == literal_expr(false.into()) => Some(value),
+        _ => None,
+    }
+}
+
+fn is_for_errors(condition: &Expr) -> bool {
+    is_check(as_beside(condition).unwrap_or(condition))
+}
+
 /// A condition that only repeats a later one, and so is no part of an identity.
 pub(crate) fn copy(condition: Expr) -> Expr {
     let mark = FieldMetadata::from(BTreeMap::from([(COPY.to_owned(), String::new())]));
@@ -118,7 +138,7 @@ fn is_copy(condition: &Expr) -> bool {
 /// The conjuncts of a filter that decide which rows pass.
 pub(crate) fn deciding(filter: &Expr) -> Vec<Expr> {
     let mut conditions = conjuncts(filter);
-    conditions.retain(|condition| !is_copy(condition) && !is_check(condition));
+    conditions.retain(|condition| !is_copy(condition) && !is_for_errors(condition));
     conditions
 }
 
@@ -138,7 +158,7 @@ pub(crate) fn as_written(filter: &Expr) -> Option<Expr> {
 /// Whether a relation does nothing but raise errors. The rest of the plan is what it would be without it.
 pub(crate) fn only_checks(rel: &Rel) -> bool {
     matches!(&rel.op, RelOp::Calc(input, Some(filter), projection)
-        if conjuncts(filter).iter().all(is_check)
+        if conjuncts(filter).iter().all(is_for_errors)
             && is_identity(projection, input.columns.len())
             && input.columns == rel.columns)
 }

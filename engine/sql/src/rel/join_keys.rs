@@ -3,10 +3,10 @@
 use datafusion_expr::Expr;
 use weir_dataflow::types::LogicalType;
 use weir_expr::cast::is_cast;
-use weir_expr::functions::attempt::{OR_NULL, or_null};
+use weir_expr::functions::attempt::or_null;
 use weir_proto::v1::JoinKind;
 
-use super::expr::{column, conjunction, literal_expr, type_of, without_sizing};
+use super::expr::{column, conjunction, type_of, without_sizing};
 use super::failure::{can_fail, is_arithmetic};
 use super::inputs::{all_inputs, as_input_ref, input_ref, replace_inputs};
 use super::join::{JoinShape, Key};
@@ -70,7 +70,7 @@ impl Unkeyed<'_> {
             return or_null(value, None);
         }
         if key.is_early && *self.shape == JoinShape::Regular && self.has_other_test_of_pairs() {
-            return or_null(value, Some(checked_beside()));
+            return guard::beside(value);
         }
         match self.guard(input) {
             Some(guard) => or_null(value, Some(guard)),
@@ -115,22 +115,6 @@ fn without_narrowing(expr: &Expr) -> &Expr {
             call.args.first().unwrap_or(expr)
         }
         _ => expr,
-    }
-}
-
-/// The condition of a key that raises no error itself, because a second join does.
-fn checked_beside() -> Expr {
-    literal_expr(false.into())
-}
-
-/// The key as it is written, if the column is one whose failures need that second join.
-pub(crate) fn needing_check(column: &Expr) -> Option<&Expr> {
-    let Expr::ScalarFunction(call) = column else {
-        return None;
-    };
-    match (call.name(), call.args.as_slice()) {
-        (OR_NULL, [key, needed]) if *needed == checked_beside() => Some(key),
-        _ => None,
     }
 }
 

@@ -1,6 +1,7 @@
-//! Raises the error of a join key that follows another condition on both inputs, as in `a.k = b.k AND CAST(a.s AS INT) = b.n`.
+//! Raises the errors that a join's input sets aside: those of a key that follows another condition on both inputs, as in
+//! `a.k = b.k AND CAST(a.s AS INT) = b.n`, and those of a condition in EXISTS or IN. See [`guard::beside`].
 //!
-//! The join never brings a row whose key fails to the partners that make this an error. A semi join beside it does: it gets only those
+//! The join never brings such a row to the partners that make its failure an error. A semi join beside it does: it gets only those
 //! rows, and the columns of the other input that the rest of the condition reads. It emits nothing, and has no consumer.
 
 use datafusion_expr::Expr;
@@ -9,16 +10,41 @@ use weir_expr::coerce::types::STRING;
 use weir_expr::functions::attempt::{FAILURE_COLUMN, check, failure, or_null, postponed};
 use weir_proto::v1::JoinKind;
 
-use crate::rel::expr::{column, conjunction, literal_expr};
+use crate::rel::expr::{column, conjunction, conjuncts, literal_expr};
 use crate::rel::inputs::{input_ref, replace_inputs};
-use crate::rel::join_keys::needing_check;
-use crate::rel::{Join, JoinShape, Projection, Rel, RelOp, RelRef};
+use crate::rel::{Join, JoinShape, Projection, Rel, RelOp, RelRef, guard};
 
 /// The semi joins that a join needs.
 pub(super) fn of(join: &Join) -> Vec<RelRef> {
-    let keys = (0..join.left_keys.len()).filter(|_| join.shape == JoinShape::Regular);
-    let all = keys.flat_map(|key| [0, 1].map(|input| of_key(join, input, key)));
-    all.flatten().collect()
+    let mut checks = Vec::new();
+    if join.shape != JoinShape::Regular {
+        return checks;
+    }
+    for input in 0..2 {
+        let (rel, keys) = input_of(join, input);
+        let RelOp::Calc(_, filter, _) = &rel.op else {
+            continue;
+        };
+        let conditions = filter.as_ref().map_or_else(Vec::new, conjuncts);
+        let set_aside = Vec::from_iter(conditions.iter().filter_map(guard::as_beside).cloned());
+        if !set_aside.is_empty() {
+            let others = conditions
+                .iter()
+                .filter(|it| guard::as_beside(it).is_none());
+            let failing = failing_rows(rel, others.cloned().collect(), set_aside);
+            checks.extend(failing.map(|rows| semi_join(join, input, rows, None)));
+        }
+        for key in 0..keys.len() {
+            let Some(value) = unchecked_key(join, input, key) else {
+                continue;
+            };
+            // The key fails where it exceeds its type, although a wide number would not.
+            let narrow = or_null(value.clone(), Some(literal_expr(true.into())));
+            let failing = failing_rows(rel, conditions.clone(), vec![narrow]);
+            checks.extend(failing.map(|rows| semi_join(join, input, rows, Some(key))));
+        }
+    }
+    checks
 }
 
 fn input_of(join: &Join, input: usize) -> (&RelRef, &[usize]) {
@@ -32,18 +58,18 @@ fn input_of(join: &Join, input: usize) -> (&RelRef, &[usize]) {
 fn unchecked_key(join: &Join, input: usize, key: usize) -> Option<&Expr> {
     let (rel, keys) = input_of(join, input);
     match &rel.op {
-        RelOp::Calc(_, _, projection) => needing_check(&projection[keys[key]]),
+        RelOp::Calc(_, _, projection) => guard::as_beside(&projection[keys[key]]),
         _ => None,
     }
 }
 
-fn of_key(join: &Join, input: usize, key: usize) -> Option<RelRef> {
+/// Joins the `failing` rows of an input with the other one. `failed_key` is `None` if a condition has failed.
+fn semi_join(join: &Join, input: usize, failing: RelRef, failed_key: Option<usize>) -> RelRef {
     let (own, own_keys) = input_of(join, input);
     let (other, other_keys) = input_of(join, 1 - input);
-    let failing = failing_rows(own, unchecked_key(join, input, key)?)?;
-    // A later key that has failed too must not hide this one.
-    let is_reliable = |at: &usize| {
-        *at < key || (*at > key && (0..2).all(|input| unchecked_key(join, input, *at).is_none()))
+    // A later key that has failed too must not hide this failure.
+    let is_reliable = |key: &usize| {
+        Some(*key) < failed_key || (0..2).all(|input| unchecked_key(join, input, *key).is_none())
     };
     let keys = Vec::from_iter((0..own_keys.len()).filter(is_reliable));
 
@@ -81,25 +107,19 @@ fn of_key(join: &Join, input: usize, key: usize) -> Option<RelRef> {
         condition: conjunction(rest.into_iter().chain([check(raised)])),
         state_ttl_ms,
     };
-    Some(Rel::new(RelOp::Join(semi), columns, None))
+    Rel::new(RelOp::Join(semi), columns, None)
 }
 
-/// The rows of a projection on which a key fails, with the message in a last column.
-fn failing_rows(rel: &Rel, key: &Expr) -> Option<RelRef> {
-    let RelOp::Calc(input, filter, projection) = &rel.op else {
+/// The rows of a projection that pass `conditions` and on which one of the `values` fails, with the message in a last column.
+fn failing_rows(rel: &Rel, mut conditions: Vec<Expr>, values: Vec<Expr>) -> Option<RelRef> {
+    let RelOp::Calc(input, _, projection) = &rel.op else {
         return None;
     };
-    // The key fails where it exceeds its type, although a wide number would not.
-    let message = failure(vec![or_null(key.clone(), Some(literal_expr(true.into())))]);
-    let filter = conjunction(
-        filter
-            .iter()
-            .cloned()
-            .chain([message.clone().is_not_null()]),
-    );
+    let message = failure(values);
+    conditions.push(message.clone().is_not_null());
     let projection = projection.iter().cloned().chain([message]).collect();
     let mut columns = rel.columns.clone();
     columns.push(column(FAILURE_COLUMN, LogicalField::nullable(STRING)));
-    let calc = RelOp::Calc(input.clone(), filter, projection);
+    let calc = RelOp::Calc(input.clone(), conjunction(conditions), projection);
     Some(Rel::new(calc, columns, None))
 }
