@@ -29,6 +29,13 @@ pub fn normalize(graph: &mut v1::JobGraph) {
     }
 }
 
+/// Whether anything would report the failing rows that operators hold. Audits do not pass through a JVM.
+pub fn decides_held_rows(graph: &v1::JobGraph) -> bool {
+    let is_periodic = (graph.checkpoint.as_ref())
+        .is_some_and(|config| config.interval_ms > 0 && !config.directory.is_empty());
+    graph.bounded || is_periodic || !graph.has_hosted_vertices()
+}
+
 /// Adds the vertices that hosted FORWARD edges connect with these. They must keep the same parallelism,
 /// because the order of a changelog and `reinterpretAsKeyedStream` depend on it.
 pub fn forward_group(graph: &v1::JobGraph, mut vertices: BTreeSet<u32>) -> BTreeSet<u32> {

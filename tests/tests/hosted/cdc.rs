@@ -146,3 +146,16 @@ impl Site {
 fn is_broken(health: &Value) -> bool {
     health["condition"] == "FAILED" || health["condition"] == "RESTART_LOOP"
 }
+
+#[test]
+#[ignore = "long: make test-full"]
+fn a_checkpoint_reports_a_failing_row_from_a_jar() {
+    let site = Site::postgres(
+        "CREATE TABLE t (id INT PRIMARY KEY, n INT); ALTER TABLE t REPLICA IDENTITY FULL; INSERT INTO t VALUES (1, 4)",
+    );
+    let sink = site.sink("quotients", "SELECT CAST(12 / n AS STRING) FROM t");
+    site.deploy(&(site.source("t", "n INT", "") + &sink)).fine();
+    site.wait_for("quotients", "3");
+    site.execute("UPDATE t SET n = 0");
+    site.wait_for_failure("division by zero");
+}

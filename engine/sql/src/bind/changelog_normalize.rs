@@ -60,6 +60,7 @@ pub(super) fn over(table: &Table, scan: Rel, changes: KeyedChanges) -> Result<Re
         column.field.nullable |= !key.contains(&place);
     }
     if let RelOp::Scan(scan) = &mut input.op {
+        scan.is_by_key = true;
         for (column, _) in &mut scan.read {
             column.field.nullable |= !table.primary_key.contains(&column.name);
         }

@@ -12,16 +12,12 @@ use crate::rel::operator::{Node, NodeId};
 impl Lowering<'_> {
     /// Follows the decision about `-U` rows.
     pub(super) fn settle_holding(&mut self) {
-        // Audits do not pass through a JVM, and its sources do not say when they have read their backlog.
-        if self.nodes.iter().any(is_in_jar) {
-            return;
-        }
         let has_history = histories(&self.nodes);
         let mut emits_upserts = Vec::with_capacity(self.nodes.len());
         for (id, has_history) in has_history.into_iter().enumerate() {
             let node = &self.nodes[id];
             let reads_upserts = match &node.kind {
-                Kind::Source(source) => node.updating && !source.primary_key.is_empty(),
+                Kind::Source(_) => node.input_key.is_some(),
                 _ => node.inputs.iter().any(|input| emits_upserts[input.from]),
             };
             emits_upserts.push(node.updating && lacks_update_before(&node.kind, reads_upserts));
@@ -29,14 +25,6 @@ impl Lowering<'_> {
                 self.nodes[id].holding = holding(id, &self.nodes, reads_upserts);
             }
         }
-    }
-}
-
-fn is_in_jar(node: &Node) -> bool {
-    match &node.kind {
-        Kind::Source(source) => source.jar.is_some(),
-        Kind::Sink(sink) => sink.jar.is_some(),
-        _ => false,
     }
 }
 
@@ -56,7 +44,7 @@ fn histories(nodes: &[Node]) -> Vec<bool> {
     has_history
 }
 
-/// The changes of a table with a primary key count as such, because their old rows may have only that key.
+/// The changes of a table that is read by key count as such, because their old rows may have only that key.
 fn lacks_update_before(kind: &Kind, reads_upserts: bool) -> bool {
     match kind {
         Kind::Source(_) | Kind::Calc(_) | Kind::PythonCalc(_) => reads_upserts,
@@ -109,7 +97,6 @@ fn holding(id: NodeId, nodes: &[Node], reads_upserts: bool) -> Option<v1::Holdin
 fn input_key(id: NodeId, nodes: &[Node]) -> Option<Vec<u32>> {
     let node = &nodes[id];
     match &node.kind {
-        Kind::Source(_) => node.key.clone(),
         Kind::Sink(sink) => Some(sink.primary_key.clone()).filter(|key| !key.is_empty()),
         // Such a Calc leaves the columns in their places.
         _ if node.meaning == meaning::WIDTH => {

@@ -80,6 +80,7 @@ impl Lowering<'_> {
                 .filter(|_| !single),
             updating: rel.updating,
             key: properties::own_key(rel),
+            input_key: properties::own_key(rel).filter(|_| scan.is_by_key),
             watermark_delay_ms,
             bounded: scan.bounded,
             ..Node::new(Kind::Source(source), name, meaning)

@@ -52,7 +52,7 @@ pub(crate) struct Node {
     pub updating: bool,
     /// The key by which it updates its rows, if it defines one.
     pub key: Option<Vec<u32>>,
-    /// For a Calc over updates: the columns that identify a row of its input, if any do.
+    /// The columns that identify a row: in the updating input of a Calc, or in the output of a source whose changes apply by key.
     pub input_key: Option<Vec<u32>>,
     pub holding: Option<v1::Holding>,
     pub watermark_delay_ms: Option<u64>,

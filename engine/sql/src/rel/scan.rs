@@ -21,6 +21,8 @@ pub(crate) struct Scan {
     pub bounded: bool,
     /// The table is not read: its rows are looked up by key.
     pub looked_up: bool,
+    /// Its changes are applied by the primary key, so an old row may be absent or incomplete.
+    pub is_by_key: bool,
     pub history: Option<Arc<History>>,
     /// Set if the connector runs in the JVM. It lists all columns, whatever `read` is.
     pub jar: Option<Arc<weir_proto::v1::Jar>>,
@@ -37,6 +39,7 @@ impl Scan {
             watermark: None,
             bounded: true,
             looked_up: false,
+            is_by_key: false,
             history: None,
             jar: None,
         }

@@ -261,6 +261,14 @@ impl Site {
             index,
         });
         let problems = self.row_problems.get(&subtask).cloned().unwrap_or_default();
+        let row_problems = if weir_job::hosted::decides_held_rows(&self.graph) {
+            problems.of_operator(operator)
+        } else {
+            problems.of_operator(&v1::Operator {
+                holding: None,
+                ..operator.clone()
+            })
+        };
         OperatorInfo {
             job: self.job.clone(),
             job_name: self.graph.name.as_str().into(),
@@ -270,7 +278,7 @@ impl Site {
             subtask: index,
             parallelism: vertex.parallelism,
             max_parallelism: max_parallelism(&self.graph, vertex),
-            row_problems: problems.of_operator(operator),
+            row_problems,
         }
     }
 
@@ -425,6 +433,14 @@ impl Site {
         let _job = weir_common::job_logs::span(&self.job).entered();
         let (spec, context, share) = (link.spec, link.context, link.share);
         lifecycle::restore(&context)?;
+        if lifecycle::awaits_audit(&context.info) && self.graph.has_hosted_vertices() {
+            return Err(Error::Restore(format!(
+                "the snapshot has failing rows that operator '{}' was holding, and a job with a \
+                 connector from a jar cannot divide them among other subtasks; restore it at the \
+                 parallelism of the snapshot, or at 1",
+                spec.name
+            )));
+        }
         if let Some(Kind::Source(source)) = &spec.kind
             && source.jar.is_none()
         {

@@ -43,6 +43,7 @@ pub(super) struct AttemptParts {
     pub restored: RestoredBlobs,
     /// Slot 0 is here.
     pub has_coordinators: bool,
+    pub is_bounded: bool,
     pub options: HostedOptions,
 }
 
@@ -104,8 +105,13 @@ impl HostedAttempt {
         let id = barrier.checkpoint.0;
         if self.last_triggered.fetch_max(id, Ordering::AcqRel) < id {
             self.tell_coordinators(ToAttempt::Trigger(id));
+            // A source in the JVM does not say when it has read its backlog.
+            let barrier = Barrier {
+                is_caught_up: !self.parts.is_bounded,
+                ..barrier.clone()
+            };
             for subtask in self.subtasks() {
-                subtask.trigger(barrier);
+                subtask.trigger(&barrier);
             }
         }
         Ok(())

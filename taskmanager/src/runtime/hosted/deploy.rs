@@ -86,6 +86,7 @@ impl JvmPlan {
             mailbox,
             restored: RestoredBlobs(Arc::clone(site)),
             has_coordinators: self.places.slots.first() == Some(&self.own_index),
+            is_bounded: site.graph.bounded,
             options: resources.options.hosted.clone(),
         });
         JvmBringUp {
