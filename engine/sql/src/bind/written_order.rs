@@ -7,6 +7,7 @@ use datafusion_expr::{BinaryExpr, Expr, Operator};
 use crate::rel::Column;
 use crate::rel::guard::{self, in_two};
 use crate::rel::inputs::{all_inputs, read_by};
+use crate::rel::join_keys::reads_both;
 
 /// A relation of FROM other than the first one.
 pub(super) struct Joined {
@@ -26,10 +27,6 @@ fn may_be_key(condition: &Expr, width: usize) -> bool {
     matches!(op, Operator::Eq | Operator::IsNotDistinctFrom)
         && reads_both(condition, width)
         && (is_pair(left, right) || is_pair(right, left))
-}
-
-fn reads_both(condition: &Expr, width: usize) -> bool {
-    !all_inputs(condition, |index| index < width) && !all_inputs(condition, |index| index >= width)
 }
 
 fn push_in_two(conditions: &mut Vec<Expr>, condition: Expr, columns: &[Column]) {

@@ -130,7 +130,7 @@ pub(crate) fn build(
         _ => left.window,
     };
     let null_safe = sides.keys.iter().map(|key| key.null_safe).collect();
-    let residual = without_their_checks(sides.residual);
+    let residual = without_their_checks(sides.residual, left_width);
     let unkeyed = Unkeyed {
         kind,
         shape: &shape,

@@ -80,11 +80,7 @@ impl Unkeyed<'_> {
 
     fn has_other_test_of_pairs(&self) -> bool {
         let width = self.inputs[0].columns.len();
-        let reads_both = |condition: &Expr| {
-            !all_inputs(condition, |index| index < width)
-                && !all_inputs(condition, |index| index >= width)
-        };
-        self.keys.len() > 1 || self.residual.iter().any(reads_both)
+        self.keys.len() > 1 || self.residual.iter().any(|it| reads_both(it, width))
     }
 
     /// What the rest of the condition asks of an input whose unmatched rows the join keeps. Any other input is filtered ahead of its keys.
@@ -118,10 +114,18 @@ fn without_narrowing(expr: &Expr) -> &Expr {
     }
 }
 
-/// The rest of a join's condition without the checks of its keys, which have not failed in any pair that they find.
-pub(super) fn without_their_checks(residual: Vec<Expr>) -> Vec<Expr> {
+/// The rest of a join's condition without the checks of its keys, which have not failed in any pair that they find. The left input has
+/// `width` columns. The early part of a check on one input may be ahead of the join already.
+pub(super) fn without_their_checks(residual: Vec<Expr>, width: usize) -> Vec<Expr> {
     let early = residual.iter().filter(|it| guard::is_early(it));
     let early = Vec::from_iter(early.map(guard::written).cloned());
-    let is_needed = |it: &Expr| !guard::is_check(it) || early.contains(guard::written(it));
-    residual.into_iter().filter(is_needed).collect()
+    let is_of_key = |it: &Expr| {
+        guard::is_check(it) && reads_both(it, width) && !early.contains(guard::written(it))
+    };
+    residual.into_iter().filter(|it| !is_of_key(it)).collect()
+}
+
+/// Whether a condition reads columns before `width` and from there on.
+pub(crate) fn reads_both(condition: &Expr, width: usize) -> bool {
+    !all_inputs(condition, |index| index < width) && !all_inputs(condition, |index| index >= width)
 }
