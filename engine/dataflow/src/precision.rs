@@ -87,13 +87,13 @@ pub fn cut(column: &ArrayRef, field: &Field) -> Result<ArrayRef> {
     Ok(cast(&whole, column.data_type())?)
 }
 
-/// Applies [`cut`] to the last columns, one for each field.
+/// Applies [`cut`] to the first columns, one for each field.
 ///
 /// # Errors
 /// As [`cut`].
 pub fn cut_rows(rows: &RecordBatch, fields: &[FieldRef]) -> Result<RecordBatch> {
     let mut columns = rows.columns().to_vec();
-    for (column, field) in columns.iter_mut().rev().zip(fields.iter().rev()) {
+    for (column, field) in columns.iter_mut().zip(fields) {
         *column = cut(column, field)?;
     }
     rows_of(rows.schema_ref(), columns, rows.num_rows())

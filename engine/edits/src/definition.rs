@@ -73,6 +73,8 @@ pub(crate) enum Op {
     Convert,
     /// Says how its first operand is cut, rounded or compared.
     Annotation(String),
+    /// A string from which the plan of a release before 0.5.0 reads a time, in another way than later ones.
+    EarlierReading,
     /// Equals its first operand wherever that does not fail.
     Guard,
     /// Lets the rows on which its operand fails go on, so that a stage may store them. Elsewhere it equals the operand.
@@ -90,7 +92,12 @@ impl Op {
     fn is_transparent(&self) -> bool {
         matches!(
             self,
-            Self::Convert | Self::Annotation(_) | Self::Guard | Self::Attempt | Self::Filtered
+            Self::Convert
+                | Self::Annotation(_)
+                | Self::Guard
+                | Self::Attempt
+                | Self::Filtered
+                | Self::EarlierReading
         )
     }
 

@@ -16,6 +16,7 @@ use rand::RngExt;
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
 use weir_dataflow::types::{LogicalField, LogicalType};
+use weir_proto::v1::expression_node;
 
 use crate::cast::{OnError, cast_array};
 use crate::coerce::types::STRING;
@@ -226,6 +227,15 @@ pub fn run(expr: Expr, args: &[Arg]) -> Result<(String, LogicalType), String> {
 
 /// Like [`run`] for a stored plan, whose constants were not checked.
 pub fn run_unchecked(expr: Expr, args: &[Arg]) -> Result<(String, LogicalType), String> {
+    run_stored(expr, args, |_| {})
+}
+
+/// Like [`run_unchecked`], with a change to each stored call.
+pub fn run_stored(
+    expr: Expr,
+    args: &[Arg],
+    change: fn(&mut expression_node::Call),
+) -> Result<(String, LogicalType), String> {
     let batch = batch(args);
     let schema = DFSchema::try_from(batch.schema().as_ref().clone()).unwrap();
     let coerce = |expr| Coercer::default().expr(expr, &schema);
@@ -240,7 +250,16 @@ pub fn run_unchecked(expr: Expr, args: &[Arg]) -> Result<(String, LogicalType), 
         &PhysicalPlanningContext::default(),
     )
     .map_err(|error| error.to_string())?;
-    let stored = codec::encode(&physical, "").map_err(|error| error.to_string())?;
+    let mut stored = codec::encode(&physical, "").map_err(|error| error.to_string())?;
+    for node in stored
+        .expression
+        .iter_mut()
+        .flat_map(|whole| &mut whole.nodes)
+    {
+        if let Some(expression_node::Kind::Call(call)) = &mut node.kind {
+            change(call);
+        }
+    }
     let physical = codec::decode(&stored, batch.schema_ref()).map_err(|error| error.to_string())?;
     let array = eval::evaluate(physical.as_ref(), &batch).map_err(|error| error.to_string())?;
     assert_eq!(

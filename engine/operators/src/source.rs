@@ -218,7 +218,7 @@ impl SourceOperator {
             SourceEvent::Batch { split, batch } => {
                 self.read.rows += batch.num_rows() as u64;
                 self.read.bytes += batch.memory_bytes() as u64;
-                let batch = self.cut_times(batch)?;
+                let batch = precision::cut_batch(batch, &self.cut_fields)?;
                 let batch = self.key_changes.split(batch)?;
                 if let Some((split, batch)) = self.python.submit(split, batch)? {
                     self.emit(split, &batch, out, now_ms)?;
@@ -253,17 +253,6 @@ impl SourceOperator {
             }
         }
         Ok(SourceStatus::Emitted)
-    }
-
-    fn cut_times(&self, batch: Batch) -> Result<Batch> {
-        if self.cut_fields.is_empty() {
-            return Ok(batch);
-        }
-        // The reader of a versioned table appends the time of each change to the declared columns.
-        let delivered = batch.data().schema_ref().fields().iter();
-        let appended = delivered.skip(self.cut_fields.len());
-        let fields = Vec::from_iter(self.cut_fields.iter().chain(appended).cloned());
-        precision::cut_batch(batch, &fields)
     }
 
     fn compute(&self, batch: &Batch) -> Result<Computed> {

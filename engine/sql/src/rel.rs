@@ -42,10 +42,13 @@ pub(crate) mod window_firing;
 use std::sync::Arc;
 
 use datafusion_expr::Expr;
+use weir_dataflow::types::LogicalType;
 
 pub(crate) use self::aggregate::{Aggregate, GroupAggregate};
 pub(crate) use self::changelog::{ChangelogConversion, KINDS, KeyedChanges};
-pub(crate) use self::column::{Column, Label, TimeAttribute, expr_schema, row_schema};
+pub(crate) use self::column::{
+    Column, Label, TimeAttribute, expr_schema, note_own_scales, row_schema,
+};
 use self::expr::conjunction;
 use self::inputs::{as_input_ref, input_ref};
 pub(crate) use self::join::{Join, JoinShape};
@@ -112,11 +115,32 @@ impl RelOp {
             _ => None,
         }
     }
+
+    /// An aggregate of a quotient has the digits of its argument.
+    fn pass_own_scales(&self, columns: &mut [Column]) {
+        let (input, first, calls): (_, _, Vec<&Aggregate>) = match (self, self.as_aggregate()) {
+            (_, Some((input, keys, calls))) => (input, keys.len(), calls.iter().collect()),
+            (Self::Over(over), _) => {
+                let calls = over.calls.iter().map(|over| &over.call);
+                (&over.input, over.input.columns.len(), calls.collect())
+            }
+            _ => return,
+        };
+        for (column, call) in columns.iter_mut().skip(first).zip(calls) {
+            if let [argument] = call.arguments[..]
+                && let Some(argument) = input.columns.get(argument)
+                && matches!(column.field.logical_type, LogicalType::Decimal(..))
+            {
+                column.own_scale = argument.own_scale;
+            }
+        }
+    }
 }
 
 impl Rel {
     /// A relation that is updating if the operation makes it so. A scan or a window aggregate is taken to insert only.
-    pub fn new(op: RelOp, columns: Vec<Column>, window: Option<WindowColumns>) -> RelRef {
+    pub fn new(op: RelOp, mut columns: Vec<Column>, window: Option<WindowColumns>) -> RelRef {
+        op.pass_own_scales(&mut columns);
         Arc::new(Self {
             updating: is_updating(&op, false),
             op,
@@ -158,9 +182,10 @@ impl Rel {
         input: RelRef,
         filter: Option<Expr>,
         projection: Vec<Expr>,
-        columns: Vec<Column>,
+        mut columns: Vec<Column>,
     ) -> RelRef {
         budget::charge(columns.len());
+        note_own_scales(&mut columns, &projection, &input.columns);
         let bounded = filter
             .as_ref()
             .and_then(|filter| rank::bound(&input, filter));

@@ -125,6 +125,7 @@ fn describe<'n>(kind: &'n NodeKind, writer: &mut Writer) -> Result<(Kind, Vec<&'
                 function: call.function.clone(),
                 r#type: writer.type_index(&values::data_type(&call.result)?),
                 nullable: call.nullable,
+                reads_iso: false,
             });
             (kind, call.arguments.iter().collect())
         }

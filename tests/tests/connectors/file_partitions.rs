@@ -202,6 +202,21 @@ fn a_monitored_table_takes_its_watermark_from_all_partitions() {
 }
 
 #[test]
+fn a_filter_sees_the_time_of_a_partition_in_its_precision() {
+    let objects = [("in/d=2026-01-01T10%3A00%3A00.5/a", "1")];
+    let s3 = Server::start(objects.map(|it| (it.0.into(), it.1.into())).into());
+    let table = table(
+        "(id INT, d TIMESTAMP(0)) PARTITIONED BY (d)",
+        "s3://lake/in",
+        "",
+    );
+    let said = s3.sql(&format!(
+        "{table} SELECT id FROM t WHERE d = TIMESTAMP '2026-01-01 10:00:00';"
+    ));
+    assert_eq!(rows(&said), ["1"]);
+}
+
+#[test]
 fn many_partitions_get_one_object_each_and_are_uploaded_in_parallel() {
     let s3 = Server::start(Vec::new());
     let columns = "(id INT, d INT) PARTITIONED BY (d)";

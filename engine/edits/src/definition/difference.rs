@@ -196,7 +196,7 @@ fn of_types(old: &Definition, new: &Definition) -> Option<Difference> {
         Op::Own { name, .. } if name.contains("SUM") => overflow,
         Op::Call(name) if INDIFFERENT.contains(&name.as_str()) => None,
         Op::Number(_) | Op::Unary(_) | Op::Binary(_) | Op::Case(_) | Op::Own { .. } => None,
-        Op::Convert | Op::Annotation(_) | Op::Guard => None,
+        Op::Convert | Op::Annotation(_) | Op::Guard | Op::EarlierReading => None,
         Op::Attempt | Op::Check | Op::Filtered => None,
         Op::Absent | Op::NewInput { .. } | Op::Literal(_) | Op::Call(_) | Op::UserCall(_) => {
             Some(Difference::Values)

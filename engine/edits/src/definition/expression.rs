@@ -50,7 +50,13 @@ fn evaluate(expression: &v1::Expression, input: &[Definition]) -> Option<Definit
             }
             Kind::Case(case) => rewrites::case(*case, operands),
             Kind::InList(InList { negated }) => rewrites::in_list(*negated, operands)?,
-            Kind::Call(call) => rewrites::function(&call.function, operands, type_at(call.r#type)),
+            Kind::Call(call) => {
+                let result = type_at(call.r#type);
+                if !call.reads_iso {
+                    rewrites::mark_earlier_reading(&call.function, &mut operands, result.as_ref());
+                }
+                rewrites::function(&call.function, operands, result)
+            }
         });
     }
     stack.pop()

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use weir_dataflow::types::LogicalType;
 use weir_expr::cast::{SIZED, is_cast};
 use weir_expr::coerce::types::{is_exact, is_integer, is_numeric};
-use weir_expr::coerce::{KNOWN_AS, is_annotation};
+use weir_expr::coerce::{KNOWN_AS, is_annotation, reads_time_text};
 use weir_expr::functions::attempt::{CHECK, EARLY, FAILURE, OR_NULL, POSTPONED};
 use weir_expr::functions::{NEGATE, without_wrapping};
 use weir_proto::v1::expression_node::literal::Value;
@@ -212,6 +212,22 @@ pub(crate) fn field(row: &Definition, name: &str, data_type: Option<LogicalType>
         let (op, text) = (Op::Part(name.to_owned()), format!("{}.{name}", row.text()));
         Definition::new(op, vec![row.clone()], data_type, &text)
     })
+}
+
+/// A cast that fails has given no value for the strings that are now read.
+pub(super) fn mark_earlier_reading(
+    function: &str,
+    operands: &mut [Definition],
+    result: Option<&LogicalType>,
+) {
+    if let [text, ..] = operands
+        && let Some((own, result)) = text.data_type().zip(result)
+        && reads_time_text(function, own, result)
+        && !is_cast(function)
+    {
+        let own = Some(own.clone());
+        *text = wrapped(Op::EarlierReading, vec![text.clone()], own);
+    }
 }
 
 /// Whether arithmetic wraps around is left to the comparison of settings.

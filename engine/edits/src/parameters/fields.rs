@@ -54,7 +54,7 @@ const FIELDS: &[(&str, Impact, &str)] = &[
     ("ExpressionNode.Case", COMPARED, "has_value has_else"),
     ("ExpressionNode.InList", COMPARED, "negated"),
     ("ExpressionNode.Cast", COMPARED, "type"),
-    ("ExpressionNode.Call", COMPARED, "function type"),
+    ("ExpressionNode.Call", COMPARED, "function type reads_iso"),
     ("ExpressionNode.Call", INTERNAL, "nullable"),
     ("Source", NAME, "table connector"),
     ("Source", COMPARED, "options read_schema projection filter watermark table_schema primary_key python_steps jar cuts_times"),

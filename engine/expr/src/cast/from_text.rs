@@ -24,6 +24,7 @@ pub(super) fn cast(array: &ArrayRef, to: &LogicalType, casting: &Casting) -> Res
     let texts = array.as_string::<i32>();
     let text = |row: usize| texts.is_valid(row).then(|| texts.value(row));
     let rounding = casting.excess.rounding(to);
+    let timestamp = |text: &str| iso::read_if(casting.reads_iso, text);
     Ok(match to {
         T::Boolean => {
             let values = texts.iter().map(|text| convert::boolean(text?).ok());
@@ -40,7 +41,7 @@ pub(super) fn cast(array: &ArrayRef, to: &LogicalType, casting: &Casting) -> Res
         }),
         T::Date => from_points(texts.len(), to, |row| {
             let text = text(row)?.trim();
-            let day = date(text).or_else(|| Some(iso::read(text)?.point.day))?;
+            let day = iso::day_if(casting.reads_iso, text, date(text))?;
             Some(Point { day, nanos: 0 })
         })?,
         T::Time(_) => with_excess(texts.len(), to, casting.excess, |row| {
@@ -48,10 +49,10 @@ pub(super) fn cast(array: &ArrayRef, to: &LogicalType, casting: &Casting) -> Res
             Some(Point { day: 0, nanos })
         })?,
         T::Timestamp(_) => with_excess(texts.len(), to, casting.excess, |row| {
-            Some(iso::read(text(row)?)?.point)
+            Some(timestamp(text(row)?)?.point)
         })?,
         T::TimestampLtz(_) => with_excess(texts.len(), to, casting.excess, |row| {
-            let reading = iso::read(text(row)?)?;
+            let reading = timestamp(text(row)?)?;
             Some(reading.instant(casting.zone, casting.zone.instant(reading.point)))
         })?,
         T::Binary(_) | T::VarBinary(_) => {

@@ -82,6 +82,8 @@ pub(crate) struct Casting {
     pub legacy: bool,
     /// A string is measured even if its declared length fits.
     pub measures: bool,
+    /// See [`crate::functions::Function::reading_iso`].
+    pub reads_iso: bool,
 }
 
 /// Follows an explicit cast that relies on its operand's declared length, which no source enforces, and cuts or pads the result.
@@ -231,6 +233,7 @@ impl Casting {
         zone: Zone::Utc,
         legacy: false,
         measures: false,
+        reads_iso: true,
     };
 
     /// What a function does in UTC, if it is a cast.
@@ -250,6 +253,7 @@ impl Casting {
             zone: Zone::Utc,
             legacy: function == "__legacy_cast",
             measures: function == SIZED,
+            reads_iso: true,
         })
     }
 

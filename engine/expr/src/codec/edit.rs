@@ -43,6 +43,7 @@ pub fn unless_failed(value: usize, field: &Field, message: usize) -> v1::Expr {
         function: POSTPONED.to_owned(),
         r#type: writer.type_index(field.data_type()),
         nullable: true,
+        reads_iso: false,
     };
     writer.push(Kind::Call(call), 2);
     finish(writer, field.name().clone())

@@ -88,7 +88,11 @@ impl Reader<'_> {
     fn call(&self, call: &node::Call, arguments: Vec<Expr>) -> Result<Expr> {
         let name = &call.function;
         let result = self.data_type(call.r#type)?.clone();
-        let function = functions::find(name);
+        let function = if call.reads_iso {
+            functions::find_reading_iso(name)
+        } else {
+            functions::find(name)
+        };
         let function = function.ok_or_else(|| malformed(format!("unknown function '{name}'")))?;
         Ok(build::call(function, arguments, result))
     }

@@ -130,7 +130,12 @@ impl Writer {
             let r#type = self.type_index(cast.cast_type());
             (Kind::Cast(node::Cast { r#type }), vec![cast.expr()])
         } else if let Some(call) = expr.downcast_ref::<ScalarFunctionExpr>() {
+            let function = call
+                .fun()
+                .inner()
+                .downcast_ref::<crate::functions::Function>();
             let kind = Kind::Call(node::Call {
+                reads_iso: function.is_some_and(|function| function.reads_iso),
                 function: call.name().to_owned(),
                 r#type: self.type_index(call.return_type()),
                 nullable: call.nullable(),

@@ -1,14 +1,17 @@
 //! The fractional digits of results whose type depends on how an operand is computed, and not only on that operand's type.
 
 use datafusion_common::{DFSchema, ScalarValue};
-use datafusion_expr::Expr;
+use datafusion_expr::{Case, Expr};
 use weir_dataflow::types::LogicalType;
 
-use super::type_of;
 use super::types::{Arithmetic, as_decimal, decimal_keeping, is_integer};
+use super::{field_of, type_of};
 use crate::error::Result;
 
 use LogicalType as T;
+
+/// Field metadata: the [`own_scale`] of a column, if that is below the scale of its type.
+pub const OWN_SCALE_KEY: &str = "weir.own-scale";
 
 /// The type of a call of arithmetic, if it is not `by_types`, which follows from the types of its operands.
 pub(super) fn result_type(
@@ -46,28 +49,121 @@ fn decimal(op: Arithmetic, operands: [&Expr; 2], schema: &DFSchema) -> Result<Op
     let (Some(of_left), Some(of_right)) = (digits(left)?, digits(right)?) else {
         return Ok(None);
     };
-    let kept_left = own_scale(left, schema)?.min(of_left.1);
-    let kept_right = own_scale(right, schema)?.min(of_right.1);
-    let kept = kept_left.max(kept_right);
+    let kept = own_scale(left, schema)?.max(own_scale(right, schema)?);
     Ok(Some(decimal_keeping(op, of_left, of_right, kept)))
 }
 
-/// The fractional digits of a number without those that a division has added. The latter can fill the whole type, so `a / b * c`
-/// would have no room before the point if it had to keep them.
-fn own_scale(number: &Expr, schema: &DFSchema) -> Result<i8> {
-    if let Expr::Negative(inner) = number {
-        return own_scale(inner, schema);
-    }
-    let Some((op, [left, right])) = as_arithmetic(number) else {
-        let digits = as_decimal(&type_of(number, schema)?.logical_type);
-        return Ok(digits.map_or(0, |(_, scale)| scale));
+/// The common type of values, which need not keep the digits that a division has added. `by_types` keeps them.
+pub(super) fn common_type<'a>(
+    values: impl IntoIterator<Item = &'a Expr>,
+    by_types: LogicalType,
+    schema: &DFSchema,
+) -> Result<LogicalType> {
+    let T::Decimal(38, scale @ 7..) = by_types else {
+        return Ok(by_types);
     };
-    let left = own_scale(left, schema)?;
-    let right = own_scale(right, schema)?;
-    Ok(match op {
-        Arithmetic::Times => left.saturating_add(right),
-        _ => left.max(right),
-    })
+    let mut whole = 0;
+    let mut kept = 6;
+    for value in values {
+        let digits = as_decimal(&type_of(value, schema)?.logical_type);
+        whole = whole.max(digits.map_or(0, |(precision, scale)| precision.cast_signed() - scale));
+        kept = kept.max(own_scale(value, schema)?);
+    }
+    Ok(T::Decimal(38, scale.min(kept.max(38 - whole))))
+}
+
+/// The arguments of which a function returns one. They are its last ones.
+pub(super) fn choices<'a>(function: &str, arguments: &'a [Expr]) -> &'a [Expr] {
+    match (function, arguments) {
+        ("COALESCE" | "IFNULL" | "GREATEST" | "LEAST", choices) | ("IF", [_, choices @ ..]) => {
+            choices
+        }
+        _ => &[],
+    }
+}
+
+/// The values of which a CASE returns one.
+pub(super) fn results(case: &Case) -> impl Iterator<Item = &Expr> {
+    let results = case.when_then_expr.iter().map(|(_, then)| then);
+    results.chain(&case.else_expr).map(AsRef::as_ref)
+}
+
+/// The scale of a coerced number without the digits that a division has added. Those can fill the whole type, so `a / b * c`
+/// would have no room before the point if it had to keep them.
+///
+/// # Errors
+/// If the expression is not well typed.
+pub fn own_scale(number: &Expr, schema: &DFSchema) -> Result<i8> {
+    let scale = declared_scale(number, schema)?;
+    Ok(quotient_scale(number, schema)?.map_or(scale, |own| own.min(scale)))
+}
+
+fn declared_scale(number: &Expr, schema: &DFSchema) -> Result<i8> {
+    let digits = as_decimal(&type_of(number, schema)?.logical_type);
+    Ok(digits.map_or(0, |(_, scale)| scale))
+}
+
+/// The digits that the operands of a number declare. `None` if no division has added any.
+fn quotient_scale(number: &Expr, schema: &DFSchema) -> Result<Option<i8>> {
+    if let Some((op, [left, right])) = as_arithmetic(number) {
+        let of_left = quotient_scale(left, schema)?;
+        let of_right = quotient_scale(right, schema)?;
+        if op != Arithmetic::Divide && of_left.or(of_right).is_none() {
+            return Ok(None);
+        }
+        let left = of_left.map_or_else(|| declared_scale(left, schema), Ok)?;
+        let right = of_right.map_or_else(|| declared_scale(right, schema), Ok)?;
+        return Ok(Some(match op {
+            Arithmetic::Times => left.saturating_add(right),
+            _ => left.max(right),
+        }));
+    }
+    match number {
+        Expr::Column(_) => {
+            let field = field_of(number, schema)?;
+            Ok(field
+                .metadata()
+                .get(OWN_SCALE_KEY)
+                .and_then(|scale| scale.parse().ok()))
+        }
+        Expr::Negative(inner) => quotient_scale(inner, schema),
+        Expr::Case(case) => scale_of_choices(results(case), schema),
+        Expr::ScalarFunction(call) => match (call.name(), call.args.as_slice()) {
+            ("ABS" | "__nullif", [inner, ..]) => quotient_scale(inner, schema),
+            (function, arguments) => scale_of_choices(choices(function, arguments), schema),
+        },
+        _ => Ok(None),
+    }
+}
+
+/// Each choice has been cast to the common type, which says nothing about its own digits.
+fn scale_of_choices<'a>(
+    choices: impl IntoIterator<Item = &'a Expr>,
+    schema: &DFSchema,
+) -> Result<Option<i8>> {
+    let mut has_quotient = false;
+    let mut most = 0;
+    for choice in choices {
+        let value = match choice {
+            Expr::ScalarFunction(call) if call.name() == "__cast" => {
+                call.args.first().unwrap_or(choice)
+            }
+            _ => choice,
+        };
+        let of_quotient = quotient_scale(value, schema)?;
+        has_quotient |= of_quotient.is_some();
+        most = most.max(match (of_quotient, value.as_literal()) {
+            (Some(scale), _) => scale,
+            (_, Some(ScalarValue::Decimal128(unscaled, _, scale))) => {
+                let is_multiple = |zeros: &i8| {
+                    unscaled.unwrap_or(0) % 10_i128.pow(zeros.unsigned_abs().into()) == 0
+                };
+                scale - (0..=*scale).rfind(is_multiple).unwrap_or(0)
+            }
+            _ => declared_scale(value, schema)?,
+        });
+    }
+    Ok(has_quotient.then_some(most))
 }
 
 /// Whether every value of an interval is a multiple of the step.

@@ -9,13 +9,14 @@ mod node;
 mod outline;
 #[cfg(test)]
 mod tests;
+mod time_texts;
 pub mod types;
 
 use datafusion_common::metadata::FieldMetadata;
 use datafusion_common::tree_node::{Transformed, TreeNode};
 use datafusion_common::{DFSchema, ScalarValue};
 use datafusion_expr::expr::{Cast, ScalarFunction};
-use datafusion_expr::{BinaryExpr, Expr, Operator, lit};
+use datafusion_expr::{BinaryExpr, Expr, Operator, ScalarUDF, lit};
 use std::sync::Arc;
 use weir_dataflow::types::{LogicalField, LogicalType};
 
@@ -29,8 +30,10 @@ use crate::functions::is_native;
 use outline::Outline;
 use types::{Arithmetic, arithmetic_result, comparison_type, is_exact, is_text, order_type};
 
+pub use digits::{OWN_SCALE_KEY, own_scale};
 pub use node::case;
 pub use outline::field_of;
+pub use time_texts::reads_time_text;
 pub use types::common_type;
 
 /// Marks a DOUBLE that was a DECIMAL, which Flink compares in a different order.
@@ -325,9 +328,14 @@ impl Coercer {
         if function == "__cast" && !is_implicit && self.wraps(from) && self.wraps(target) {
             return wrapping_call(function, args);
         }
-        match self.legacy_cast {
-            true => function_call("__legacy_cast", args),
-            false => function_call(function, args),
+        let function = if self.legacy_cast {
+            "__legacy_cast"
+        } else {
+            function
+        };
+        match functions::find(function).filter(|_| reads_time_text(function, from, target)) {
+            Some(found) => Ok(ScalarUDF::from(found.reading_iso()).call(args)),
+            None => function_call(function, args),
         }
     }
 

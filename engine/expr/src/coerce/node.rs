@@ -13,7 +13,7 @@ use super::types::{
 };
 use super::{
     AS_FLOAT, Coercer, IMPLICIT, KNOWN_AS, PLAIN, annotated, binary, check_literal, digits,
-    function_call, is_written, literal, plain_cast, type_of, wrapping_call,
+    function_call, is_written, literal, plain_cast, reads_time_text, type_of, wrapping_call,
 };
 use crate::cast::{SIZED, alters_comparison, is_plain_widening, trusts_length};
 use crate::error::{ExprError, Result};
@@ -140,7 +140,12 @@ impl Coercer {
         if name == "TYPEOF" {
             return self.type_text(&args, schema);
         }
-        let (params, returns) = function.resolve(&arguments)?;
+        let (mut params, mut returns) = function.resolve(&arguments)?;
+        let choices = digits::choices(name, &args);
+        if !choices.is_empty() && matches!(returns, LogicalType::Decimal(..)) {
+            returns = digits::common_type(choices, returns, schema)?;
+            params[args.len() - choices.len()..].fill(returns.clone());
+        }
         if matches!(
             name,
             "GREATEST" | "LEAST" | "ARRAY_SORT" | "ARRAY_MIN" | "ARRAY_MAX"
@@ -194,12 +199,17 @@ impl Coercer {
             "IF" => Ok(exactly(if_else(args), &returns)),
             "NULLIF" => self.null_if(args, may_repeat, schema),
             _ => {
-                let own_type = match function.fixed_result() {
-                    Some(_) => None,
-                    None => digits::result_type(name, &args, &returns, schema)?,
+                let is_reader = |operand| reads_time_text(name, operand, &returns);
+                let own = if params.first().is_some_and(is_reader) {
+                    Some(function.reading_iso())
+                } else if function.fixed_result().is_none() {
+                    let own_type = digits::result_type(name, &args, &returns, schema)?;
+                    own_type.map(|own_type| function.returning(own_type))
+                } else {
+                    None
                 };
                 Ok(Expr::ScalarFunction(ScalarFunction {
-                    func: own_type.map_or(call.func, |own| function.returning(own)),
+                    func: own.map_or(call.func, |own| Arc::new(own.into())),
                     args: self.with_zone(name, args),
                 }))
             }
@@ -374,6 +384,7 @@ impl Coercer {
                 types.iter().join(", ")
             )));
         };
+        let result = digits::common_type(digits::results(&case), result, schema)?;
         let mut branches = Vec::with_capacity(case.when_then_expr.len());
         for (when, then) in case.when_then_expr {
             let when = match &case.expr {

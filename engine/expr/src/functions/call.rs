@@ -34,6 +34,8 @@ pub(crate) struct Call {
     pub sequence: super::Sequence,
     /// The planner is checking the constants.
     pub is_dry_run: bool,
+    /// See [`super::Function::reading_iso`].
+    pub reads_iso: bool,
 }
 
 impl Call {
@@ -68,6 +70,7 @@ impl Call {
             returns: returns.clone(),
             sequence,
             is_dry_run: false,
+            reads_iso: false,
         })
     }
 

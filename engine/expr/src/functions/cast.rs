@@ -78,7 +78,12 @@ fn cast(call: &Call, function: &str) -> Result<ArrayRef> {
         _ => Zone::Utc,
     };
     let casting = casting(function)?;
-    Casting { zone, ..casting }.cast(&call.array(0)?, &from, &to)
+    let casting = Casting {
+        zone,
+        reads_iso: call.reads_iso,
+        ..casting
+    };
+    casting.cast(&call.array(0)?, &from, &to)
 }
 
 /// A time zone by its name.

@@ -49,6 +49,7 @@ pub(super) fn functions() -> Vec<Function> {
             .parsing(&[1]),
         Function::new("__read_timestamp", ONE_OR_TWO, T::Timestamp(3), |call| {
             let (text, pattern) = (call.text(0)?, compile(call.literal(1)?, READ_START)?);
+            let pattern = for_call(pattern, call.reads_iso);
             try_points(call, |row| {
                 Some(Ok(read_start(text.get(row)?, &pattern)?.point))
             })
@@ -106,13 +107,22 @@ fn patterns(call: &Call, usage: Usage) -> Result<Parsed<'_, Rc<Pattern>>> {
     let sources = call.optional_text(1)?;
     let (_, is_folded) = call.raw(0)?;
     let is_planned = sources.is_some_and(|text| text.constant) && !is_folded && !call.is_dry_run;
+    let reads_iso = call.reads_iso || matches!(usage, Usage::Write(_));
     Parsed::text_or(sources, DEFAULT, move |source| {
         let pattern = compile(source, usage)?;
         if let Some(error) = pattern.ambiguity.as_ref().filter(|_| !is_planned) {
             return Err(invalid(source, error));
         }
-        Ok(pattern)
+        Ok(for_call(pattern, reads_iso))
     })
+}
+
+/// The pattern with the reading of a call's plan.
+fn for_call(mut pattern: Rc<Pattern>, reads_iso: bool) -> Rc<Pattern> {
+    if !reads_iso {
+        Rc::make_mut(&mut pattern).reads_iso = false;
+    }
+    pattern
 }
 
 /// UTC if the argument is missing.
@@ -172,19 +182,18 @@ fn read_text(call: &Call, text: &str, pattern: &Pattern) -> Option<Reading> {
     match (call.len() > 1).then(|| pattern.read(text)) {
         Some(Ok(reading)) => Some(reading),
         Some(Err(Unreadable::Impossible)) => None,
-        _ if pattern.is_default => iso::read(text.trim()),
-        _ => calendar::parse_timestamp(text.trim()).map(Reading::from),
+        _ => iso::read_if(pattern.is_default && pattern.reads_iso, text.trim()),
     }
 }
 
 /// Reads the start of a text. In place of the default pattern, it may follow ISO 8601.
 fn read_start(text: &str, pattern: &Pattern) -> Option<Reading> {
-    let may_be_iso = || pattern.is_default && text.contains(':');
+    let may_be_iso = || pattern.is_default && pattern.reads_iso && text.contains(':');
     let reading = pattern.read_start(text);
-    reading.or_else(|| may_be_iso().then(|| iso::read(text.trim()))?)
+    reading.or_else(|| may_be_iso().then(|| iso::read_if(true, text.trim()))?)
 }
 
-/// The day as it is written, whatever offset the text has.
+/// The day as it is written, whatever offset the text has. For the plan of an earlier release, it is that in UTC.
 fn to_date(call: &Call) -> Result<ArrayRef> {
     let (text, patterns) = (call.text(0)?, patterns(call, READ_START)?);
     try_numbers::<Date32Type>(call.rows, |row| {
@@ -192,9 +201,12 @@ fn to_date(call: &Call) -> Result<ArrayRef> {
         patterns.with(row, |pattern| {
             let day = if call.len() == 1 {
                 let date = calendar::parse_date(text.trim().split(' ').next()?);
-                date.or_else(|| Some(iso::read(text.trim())?.point.day))?
+                iso::day_if(call.reads_iso, text.trim(), date)?
             } else {
-                read_start(text, pattern)?.point.day
+                let reading = read_start(text, pattern)?;
+                let is_in_utc = |_: &i64| !call.reads_iso && pattern.has_offset();
+                let offset = reading.offset.filter(is_in_utc);
+                reading.point.minus(offset.unwrap_or(0)).day
             };
             i32::try_from(day).ok().map(Ok)
         })
@@ -381,7 +393,7 @@ fn unix_timestamp(call: &Call) -> Result<ArrayRef> {
 /// A text of one zone's local time as the text of another's.
 fn convert_tz(call: &Call) -> Result<ArrayRef> {
     let (text, sources, targets) = (call.text(0)?, zones(call, 1)?, zones(call, 2)?);
-    let pattern = compile(DEFAULT, READ_START)?;
+    let pattern = for_call(compile(DEFAULT, READ_START)?, call.reads_iso);
     try_texts(call.rows, |row, out| {
         let text = text.get(row)?;
         sources.with(row, |from| {

@@ -7,8 +7,7 @@ use arrow::array::ArrayRef;
 use arrow::datatypes::{DataType, Field, FieldRef};
 use datafusion_common::{Result, ScalarValue, internal_err, plan_err};
 use datafusion_expr::{
-    ColumnarValue, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
-    Volatility,
+    ColumnarValue, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDFImpl, Signature, Volatility,
 };
 use weir_dataflow::types::{LogicalField, LogicalType};
 
@@ -38,6 +37,8 @@ pub struct Function {
     /// See [`Self::parsing`].
     pub(super) parsed: Option<&'static [usize]>,
     fallible: bool,
+    /// See [`Self::reading_iso`].
+    pub(crate) reads_iso: bool,
     signature: Signature,
     kernel: Kernel,
 }
@@ -84,6 +85,7 @@ impl Function {
             reads_clock: false,
             parsed: None,
             fallible: false,
+            reads_iso: false,
             signature: Signature::user_defined(Volatility::Immutable),
             kernel,
         }
@@ -178,7 +180,9 @@ impl Function {
 
 impl PartialEq for Function {
     fn eq(&self, other: &Self) -> bool {
-        self.name == other.name && self.fixed_result() == other.fixed_result()
+        self.name == other.name
+            && self.reads_iso == other.reads_iso
+            && self.fixed_result() == other.fixed_result()
     }
 }
 
@@ -255,11 +259,20 @@ impl Function {
     }
 
     /// The function for a call whose type the planner has chosen. A plan stores that type with the call, and the kernel obeys it.
-    pub(crate) fn returning(&self, result: LogicalType) -> Arc<ScalarUDF> {
-        Arc::new(ScalarUDF::new_from_impl(Self {
+    pub(crate) fn returning(&self, result: LogicalType) -> Self {
+        Self {
             returns: Returns::Type(result),
             ..self.clone()
-        }))
+        }
+    }
+
+    /// The function for a call that [reads a time from a string](crate::coerce::reads_time_text). Plans before 0.5.0 lack this mark, and
+    /// keep their results, so that retractions find the rows in their state.
+    pub(crate) fn reading_iso(&self) -> Self {
+        Self {
+            reads_iso: true,
+            ..self.clone()
+        }
     }
 
     pub(crate) fn is_volatile(&self) -> bool {
@@ -299,7 +312,8 @@ impl Function {
             && !arguments.is_empty()
             && arguments.iter().all(is_scalar);
         let rows = if constant { 1 } else { rows };
-        let call = Call::new(self.name, arguments, rows, returns, sequence)?;
+        let mut call = Call::new(self.name, arguments, rows, returns, sequence)?;
+        call.reads_iso = self.reads_iso;
         if self.result_size == ResultSize::AllArguments {
             size::check(call.argument_bytes())?;
         }

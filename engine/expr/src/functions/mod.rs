@@ -117,6 +117,16 @@ pub(crate) fn find(name: &str) -> Option<&'static Function> {
     function.inner().downcast_ref::<Function>()
 }
 
+/// Like [`find`], for a call that [reads ISO 8601](Function::reading_iso).
+pub(crate) fn find_reading_iso(name: &str) -> Option<&'static Function> {
+    static COPIES: LazyLock<HashMap<&'static str, Function>> = LazyLock::new(|| {
+        let functions = all().iter().filter_map(|function| find(function.name()));
+        let copies = functions.map(|function| (function.sql_name(), function.reading_iso()));
+        copies.collect()
+    });
+    COPIES.get(find(name)?.sql_name())
+}
+
 /// Whether a function can return different results for the same arguments.
 pub fn is_volatile(name: &str) -> bool {
     find(name).is_some_and(Function::is_volatile)

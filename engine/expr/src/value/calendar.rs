@@ -175,10 +175,10 @@ impl Point {
     }
 }
 
-/// Reads "2024-2-29"; a valid day of the calendar only, and no year without its century.
+/// Reads "2024-2-29"; a valid day of the calendar only.
 pub(crate) fn parse_date(text: &str) -> Option<i64> {
     let mut reader = Digits::new(text);
-    let year = reader.year()?;
+    let year = reader.year(1)?;
     // What is missing behind the year is 1.
     let (mut month, mut day) = (1, 1);
     if reader.take(b'-') {
@@ -199,7 +199,7 @@ pub(crate) fn parse_time(text: &str) -> Option<i64> {
 /// Reads a date, or a date, a blank and a time, each with all its parts: "2024-2-9 1:02:03.4". 24:00:00 is the start of the next day.
 pub(crate) fn parse_timestamp(text: &str) -> Option<Point> {
     let mut reader = Digits::new(text);
-    let year = reader.year()?;
+    let year = reader.year(4)?;
     let (month, day) = (reader.field(b'-')? as u32, reader.field(b'-')? as u32);
     let nanos = if reader.take(b' ') {
         reader.time(true)?
@@ -241,13 +241,13 @@ impl<'a> Digits<'a> {
         (length >= least).then_some(value)
     }
 
-    /// Four digits, or a year of a whole date as [`write_date`] spells it outside that range.
+    /// Up to four digits, or a year of a whole date as [`write_date`] spells it outside that range.
     #[inline]
-    fn year(&mut self) -> Option<i64> {
+    fn year(&mut self, least: usize) -> Option<i64> {
         let (sign, least) = match self.rest {
             [b'+', ..] => (1, 5),
             [b'-', ..] => (-1, 4),
-            _ => return self.number(4, 4),
+            _ => return self.number(least, 4),
         };
         self.rest = &self.rest[1..];
         let year = sign * self.number(least, 5)?;
@@ -322,7 +322,6 @@ mod tests {
         before.write(&mut out, 6);
         assert_eq!(out, "1969-12-31 23:59:59.999000");
         assert_eq!(parse_date("2023-02-29"), None);
-        assert_eq!(parse_date("15-03-26"), None);
         assert_eq!(parse_date("2023-1-2"), Some(days(2023, 1, 2)));
         assert_eq!(parse_date("2023-01-02x"), None);
         assert_eq!(parse_time("25:00:00"), None);

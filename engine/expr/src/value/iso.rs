@@ -4,8 +4,27 @@ use super::calendar::{self, Point};
 use super::pattern_read::Reading;
 use super::zone::Zone;
 
+/// [`read`], or for the plan of an earlier release only the form of SQL.
+pub(crate) fn read_if(reads_iso: bool, text: &str) -> Option<Reading> {
+    if reads_iso {
+        read(text)
+    } else {
+        calendar::parse_timestamp(text).map(Reading::from)
+    }
+}
+
+/// The day of a text, given the one that its reading as a date has found. That takes any number for a year, as earlier releases do.
+pub(crate) fn day_if(reads_iso: bool, text: &str, date: Option<i64>) -> Option<i64> {
+    if !reads_iso {
+        return date;
+    }
+    let has_century = !(1..4).contains(&text.bytes().take_while(u8::is_ascii_digit).count());
+    date.filter(|_| has_century)
+        .or_else(|| Some(read(text)?.point.day))
+}
+
 /// "2024-02-29", "2024-02-29 13:04:05.6", "2024-02-29T13:04Z" or "2024-02-29T13:04:05+01:00[Europe/Oslo]".
-pub(crate) fn read(text: &str) -> Option<Reading> {
+fn read(text: &str) -> Option<Reading> {
     if let Some(point) = calendar::parse_timestamp(text) {
         return Some(point.into());
     }

@@ -6,7 +6,7 @@ use super::calendar::{self, Point};
 use super::digits::write as number;
 use super::pattern_date::weekday;
 use super::pattern_fixed::FixedLayout;
-use super::pattern_rule::{PatternError, Usage, check_fields, check_letters};
+use super::pattern_rule::{PatternError, Usage, check_fields, check_letters, letters};
 use super::zone::Zone;
 use super::zone_names::short_name;
 
@@ -70,6 +70,8 @@ pub(crate) struct Pattern {
     pub(super) fixed: Option<FixedLayout>,
     /// It is [`DEFAULT`], which also reads ISO 8601.
     pub is_default: bool,
+    /// See [`crate::functions::Function::reading_iso`].
+    pub reads_iso: bool,
     /// How it breaks the rule of `pattern_rule.rs`.
     pub ambiguity: Option<PatternError>,
 }
@@ -126,9 +128,16 @@ impl Pattern {
         Ok(Self {
             fixed: FixedLayout::of(&items),
             is_default: pattern == DEFAULT,
+            reads_iso: true,
             ambiguity: percent.or_else(|| check_fields(&items, usage).err()),
             items,
         })
+    }
+
+    /// Whether it has a letter for an offset or a zone.
+    pub fn has_offset(&self) -> bool {
+        let letters = letters(&self.items);
+        letters.iter().any(|(letter, _)| OFFSETS.contains(letter))
     }
 
     /// The longest time in nanoseconds within which all points of an aligned interval have one text; `None` if there is none.

@@ -71,7 +71,7 @@ impl Pattern {
         if let Some(point) = self.fixed.as_ref().and_then(|layout| layout.read(text)) {
             return Ok(point.into());
         }
-        let mut fields = Fields::new(Dialect::Formatter);
+        let mut fields = Fields::new(Dialect::Formatter, self.reads_iso);
         if fields.take_all(&self.items, text) != Some("") {
             return Err(Unreadable::Mismatch);
         }
@@ -84,7 +84,7 @@ impl Pattern {
         if let Some(point) = fixed.and_then(|layout| layout.read_start(text)) {
             return Some(point.into());
         }
-        let mut fields = Fields::new(Dialect::Simple);
+        let mut fields = Fields::new(Dialect::Simple, self.reads_iso);
         let rest = fields.take_all(&self.items, text)?;
         if fields.minute.is_some() {
             fields.take_rest_of_time(rest);
@@ -96,6 +96,7 @@ impl Pattern {
 #[derive(Debug, Clone, Default)]
 struct Fields {
     dialect: Dialect,
+    reads_iso: bool,
     date: DateFields,
     hour: Option<i64>,
     /// The hour at which it begins: 0 (AM) or 12 (PM).
@@ -111,9 +112,10 @@ struct Fields {
 }
 
 impl Fields {
-    fn new(dialect: Dialect) -> Self {
+    fn new(dialect: Dialect, reads_iso: bool) -> Self {
         Self {
             dialect,
+            reads_iso,
             ..Self::default()
         }
     }
@@ -198,10 +200,18 @@ impl Fields {
                 });
                 return Some(&text[2..]);
             }
-            'z' => return self.take_zone(text),
-            'Z' if self.dialect == Dialect::Simple => return self.take_zone(text),
-            'X' | 'x' | 'Z' => {
-                let (seconds, rest) = offset(letter, count, text)?;
+            'X' | 'x' | 'Z' | 'z' => {
+                let (seconds, rest) = match (letter, self.dialect) {
+                    ('z', _) | ('Z', Dialect::Simple) if self.reads_iso => {
+                        return self.take_zone(text);
+                    }
+                    ('z' | 'Z', Dialect::Simple) => {
+                        offset('Z', 1, text).or_else(|| self.named_zone(text))?
+                    }
+                    ('z', _) => self.named_zone(text)?,
+                    ('Z', _) if count == 5 && self.reads_iso => offset('X', count, text)?,
+                    _ => offset(letter, count, text)?,
+                };
                 self.offset = Some(seconds * 1000);
                 return Some(rest);
             }
@@ -278,11 +288,12 @@ impl Fields {
     fn set(&mut self, letter: char, count: usize, digits: usize, value: i64) -> Option<()> {
         // A year lacks its century only if the pattern says so.
         let dialect = self.dialect;
+        let needs_century = self.reads_iso;
         let year = || match (dialect, count, digits) {
             (Dialect::Formatter, 2, _) => Some(2000 + value),
             (Dialect::Simple, ..=2, 2) => Some(near(value)),
-            (_, _, 4..) => Some(value),
-            _ => None,
+            (_, _, ..4) if needs_century => None,
+            _ => Some(value),
         };
         let date = &mut self.date;
         let (field, value) = match (letter, self.dialect) {
@@ -375,9 +386,9 @@ fn zone(text: &str) -> Option<(i64, &str)> {
     }
 }
 
-/// "+02", "+0200" or "+02:00", as the letter and its count say, in seconds; X and ZZZZZ also take a Z.
+/// "+02", "+0200" or "+02:00", as the letter and its count say, in seconds; X also takes a Z.
 fn offset(letter: char, count: usize, text: &str) -> Option<(i64, &str)> {
-    if matches!((letter, count), ('X', _) | ('Z', 5))
+    if letter == 'X'
         && let Some(rest) = text.strip_prefix('Z')
     {
         return Some((0, rest));

@@ -173,7 +173,7 @@ pub(super) fn check_fields(items: &[Item], usage: Usage) -> Result<(), PatternEr
 }
 
 /// Each letter with its count, in order.
-fn letters(items: &[Item]) -> Vec<(char, usize)> {
+pub(super) fn letters(items: &[Item]) -> Vec<(char, usize)> {
     let of_item = |item: &Item| match item {
         Item::Literal(_) => Vec::new(),
         Item::Field(letter, count) => vec![(*letter, *count)],

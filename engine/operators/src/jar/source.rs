@@ -1,10 +1,11 @@
 //! Computes a table's columns from the rows of its connector, and filters them. The connector's watermarks pass unchanged.
 
+use arrow::datatypes::Fields;
 use weir_common::ids::CheckpointId;
 use weir_dataflow::schema::decode_schema;
 use weir_dataflow::{
     Batch, Context, Emitted, External, KeyedState, OpenContext, Operator, Output, Pipeline, Result,
-    SnapshotPart,
+    SnapshotPart, precision,
 };
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
@@ -19,6 +20,7 @@ use crate::python::SourceCalls;
 pub struct JarSource {
     calls: SourceCalls,
     has_worker: bool,
+    cut_fields: Fields,
     key_changes: KeyChanges,
     deletion_times: Option<DeletionTimes>,
     steps: SourceSteps,
@@ -44,6 +46,7 @@ impl JarSource {
         Ok(Self {
             calls,
             has_worker: spec.python_steps.iter().any(is_call),
+            cut_fields: precision::fields_to_cut(&spec, &*decode_schema(&spec.read_schema)?),
             key_changes,
             deletion_times,
             steps: SourceSteps::new(&spec, &read, context)?,
@@ -87,6 +90,7 @@ impl Operator for JarSource {
     }
 
     fn process(&mut self, _: usize, batch: Batch, context: &mut Context<'_>) -> Result<()> {
+        let batch = precision::cut_batch(batch, &self.cut_fields)?;
         match self.calls.submit(0, self.key_changes.split(batch)?)? {
             Some((_, batch)) => self.emit(batch, context.out),
             None => Ok(()),

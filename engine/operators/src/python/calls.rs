@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
-use arrow::datatypes::{Field, FieldRef, Schema, SchemaRef};
+use arrow::datatypes::{Field, Schema, SchemaRef};
 use weir_dataflow::types::{LogicalField, LogicalType};
-use weir_dataflow::{Error, Result};
+use weir_dataflow::{Batch, Error, Result, precision};
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
 
@@ -38,8 +38,8 @@ pub struct BoundCall {
 pub struct Calls {
     pub(super) shape: Shape,
     pub(super) output: SchemaRef,
-    /// Those of the results, if their times are cut to their precision.
-    pub(super) cut_fields: Vec<FieldRef>,
+    /// The column of the first result, if times are cut to their precision.
+    cut_from: Option<usize>,
     bound: Vec<BoundCall>,
     columns: Vec<usize>,
     request: SchemaRef,
@@ -76,11 +76,10 @@ impl Calls {
             let data_type = wire_type(input.field(*column).data_type());
             Field::new(column.to_string(), data_type, true)
         });
-        let results = output.fields().iter().skip(input.fields().len());
         Ok(Self {
             shape,
             output: Arc::clone(output),
-            cut_fields: results.filter(|_| cuts_times).cloned().collect(),
+            cut_from: cuts_times.then_some(input.fields().len()),
             bound,
             request: Arc::new(Schema::new(fields.collect::<Vec<_>>())),
             columns,
@@ -95,6 +94,18 @@ impl Calls {
     pub(super) fn is_async(&self) -> bool {
         let mut kinds = self.bound.iter().map(|call| call.function.kind());
         kinds.any(|kind| kind == v1::python_function::Kind::Async)
+    }
+
+    /// Output rows whose results have only the fractional seconds of their types.
+    pub(super) fn cut_times(&self, batch: Batch) -> Result<Batch> {
+        let Some(first) = self.cut_from else {
+            return Ok(batch);
+        };
+        let mut columns = batch.data().columns().to_vec();
+        for (column, field) in columns.iter_mut().zip(self.output.fields()).skip(first) {
+            *column = precision::cut(column, field)?;
+        }
+        batch.with_data(rows_of(&self.output, columns, batch.num_rows())?)
     }
 
     /// The batch that the worker receives for `input`.

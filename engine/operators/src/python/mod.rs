@@ -179,7 +179,7 @@ impl Pipeline for PythonOperator {
             Shape::Scalar => failures.append(&oldest.batch, response.columns.columns(), output)?,
             Shape::Table { outer } => correlate(oldest, &response, &failures, outer, output)?,
         };
-        let results = weir_dataflow::precision::cut_batch(results, &self.calls.cut_fields)?;
+        let results = self.calls.cut_times(results)?;
         context.out.emit(results)?;
         if !response.is_last {
             return Ok(Emitted::Part);

@@ -3,7 +3,7 @@
 use weir_common::metric_names::FAILED_RECORDS;
 use weir_dataflow::row_problems::{ProblemKind, Reporter};
 use weir_dataflow::schema::decode_schema;
-use weir_dataflow::{Batch, OperatorInfo, Result, precision};
+use weir_dataflow::{Batch, OperatorInfo, Result};
 use weir_expr::eval::Projector;
 use weir_proto::v1::{self, operator::Kind};
 
@@ -86,7 +86,7 @@ impl SourceCalls {
             let failures = Failures::report(&response, &flight.batch, &self.failed)?;
             let results =
                 failures.append(&flight.batch, response.columns.columns(), &calls.output)?;
-            flight.batch = precision::cut_batch(results, &calls.cut_fields)?;
+            flight.batch = calls.cut_times(results)?;
             flight.step += 1;
             return self.advance(flight);
         }

@@ -24,7 +24,7 @@ use crate::rel::table::{
 };
 use crate::rel::{
     Column, KeyedChanges, Rel, RelOp, RelRef, Scan, ScanWatermark, TimeAttribute, is_bounded,
-    python,
+    note_own_scales, python,
 };
 
 impl Binder<'_> {
@@ -261,6 +261,7 @@ fn resolve(
             projection.push(input_ref(index));
         }
     }
+    note_own_scales(&mut columns, &projection, &scope.row());
     let watermark = watermark(context, table, &mut columns)?;
     Ok((columns, projection, watermark))
 }

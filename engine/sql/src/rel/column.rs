@@ -1,11 +1,14 @@
 //! The columns of relations, and their Arrow schemas.
 
 use std::borrow::Cow;
+use std::cell::LazyCell;
 
 use arrow::datatypes::Schema;
 use datafusion_common::DFSchema;
+use datafusion_expr::Expr;
 use weir_dataflow::agg::SQUARED_DISTANCES;
-use weir_dataflow::types::LogicalField;
+use weir_dataflow::types::{LogicalField, LogicalType};
+use weir_expr::coerce::{OWN_SCALE_KEY, own_scale};
 
 use crate::budget;
 use crate::error::{Result, SqlError};
@@ -17,6 +20,7 @@ pub(crate) struct Column {
     pub field: LogicalField,
     pub time: Option<TimeAttribute>,
     pub label: Label,
+    pub own_scale: OwnScale,
 }
 
 impl Column {
@@ -49,6 +53,34 @@ impl PartialEq for Label {
     }
 }
 
+/// The [scale without the digits that a division has added](own_scale), if it has added any. Only the binding of expressions
+/// over the column reads it, so all are equal.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct OwnScale(Option<i8>);
+
+impl PartialEq for OwnScale {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+/// Gives the columns of a projection the own scales of their expressions.
+pub(crate) fn note_own_scales(columns: &mut [Column], projection: &[Expr], input: &[Column]) {
+    let schema = LazyCell::new(|| expr_schema(input).ok());
+    for (column, expr) in columns.iter_mut().zip(projection) {
+        // No result has fewer digits than six because of an overflow.
+        column.own_scale = OwnScale(match column.field.logical_type {
+            LogicalType::Decimal(_, scale @ 7..) => {
+                let own = schema
+                    .as_ref()
+                    .and_then(|schema| own_scale(expr, schema).ok());
+                own.filter(|own| *own < scale)
+            }
+            _ => None,
+        });
+    }
+}
+
 /// What makes a timestamp drive windows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TimeAttribute {
@@ -64,7 +96,13 @@ pub(crate) fn expr_schema(columns: &[Column]) -> Result<DFSchema> {
     let fields: Vec<_> = columns
         .iter()
         .enumerate()
-        .map(|(index, column)| column.field.to_field(&format!("#{index}")))
+        .map(|(index, column)| {
+            let field = column.field.to_field(&format!("#{index}"));
+            match column.own_scale.0 {
+                Some(scale) => field.with_metadata([(OWN_SCALE_KEY.to_owned(), scale.to_string())]),
+                None => field,
+            }
+        })
         .collect();
     DFSchema::try_from(Schema::new(fields)).map_err(SqlError::of)
 }

@@ -80,6 +80,7 @@ pub(crate) fn column(name: &str, field: LogicalField) -> Column {
         field,
         time: None,
         label: super::Label::default(),
+        own_scale: super::column::OwnScale::default(),
     }
 }
 

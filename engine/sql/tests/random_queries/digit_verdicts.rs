@@ -1,17 +1,17 @@
-//! The verdicts for the state of a plan that does not cut times to their precision.
+//! The verdicts for the state of a plan that does not cut times to their precision, or reads them from strings in an earlier way.
 
 use weir_connectors::CONNECTORS;
 use weir_edits::{adopt, judge};
 use weir_proto::v1::edit_verdict::Kind as Verdict;
 use weir_proto::v1::operator::Kind;
-use weir_proto::v1::{JobGraph, Source};
+use weir_proto::v1::{JobGraph, Source, expression_node};
 
 use super::restore::manifest;
 use super::verdicts::{TABLES, plan};
 
 const TIMED: &str = "
-CREATE TABLE appended (id INT, ts TIMESTAMP(0), fine TIMESTAMP(3)) WITH ('connector' = 'filesystem', 'path' = '/appended', 'format' = 'json');
-CREATE TABLE changes (id INT, ts TIMESTAMP(0), fine TIMESTAMP(3))
+CREATE TABLE appended (id INT, ts TIMESTAMP(0), fine TIMESTAMP(3), note STRING) WITH ('connector' = 'filesystem', 'path' = '/appended', 'format' = 'json');
+CREATE TABLE changes (id INT, ts TIMESTAMP(0), fine TIMESTAMP(3), note STRING)
 WITH ('connector' = 'filesystem', 'path' = '/changes', 'format' = 'debezium-json', 'debezium-json.whole-old-rows' = 'true');
 CREATE TABLE normalized (id INT PRIMARY KEY NOT ENFORCED, ts TIMESTAMP(0))
 WITH ('connector' = 'filesystem', 'path' = '/normalized', 'format' = 'debezium-json');
@@ -86,5 +86,35 @@ fn the_retractions_of_a_snapshot_without_a_graph_stay_uncut() {
         snapshot.graph.clear();
         adopt(&mut graph, &snapshot);
         assert_eq!(source(&mut graph).cuts_times, is_cut, "{table}");
+    }
+}
+
+#[test]
+fn reading_more_strings_as_times_is_a_change_unless_they_have_failed_the_job() {
+    for (table, value, expected) in [
+        ("appended", "TO_DATE(note)", "from now on"),
+        ("changes", "TO_DATE(note)", "refused"),
+        ("changes", "TRY_CAST(note AS DATE)", "refused"),
+        ("changes", "CAST(note AS DATE)", "exact"),
+        ("changes", "TO_TIMESTAMP_LTZ(id, 3)", "exact"),
+    ] {
+        let new = counts("", table, value);
+        let mut old = new.clone();
+        for operator in old.operators_mut() {
+            let columns = match &mut operator.kind {
+                Some(Kind::Source(source)) => &mut source.projection,
+                Some(Kind::Calc(calc)) => &mut calc.projection,
+                _ => continue,
+            };
+            let exprs = columns.iter_mut().flat_map(|column| &mut column.expr);
+            let wholes = exprs.flat_map(|expr| &mut expr.expression);
+            for node in wholes.flat_map(|whole| &mut whole.nodes) {
+                if let Some(expression_node::Kind::Call(call)) = &mut node.kind {
+                    call.reads_iso = false;
+                }
+            }
+        }
+        let found = verdict(&old, &new);
+        assert!(found.starts_with(expected), "{value}: {found}");
     }
 }

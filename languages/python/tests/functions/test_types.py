@@ -110,6 +110,12 @@ def test_a_table_function_gets_the_documented_python_values_and_returns_them(ses
 
 
 @pytest.mark.long
+def test_a_time_is_cut_to_its_precision(session):
+    session.register_function(weir.udf(lambda millis: time(10, microsecond=millis * 1000), result_type="TIME", name="ten"))
+    result = session.sql("SELECT ten(n) = TIME '10:00:00' AS is_ten FROM (VALUES (100), (900)) AS t(n)")
+    assert rows(result) == [(True,), (True,)]
+
+
 def test_a_multiset_survives_a_round_trip(session):
     session.register_function(weir.udf(lambda counts: counts + counts, result_type="MULTISET<STRING>", name="twice"))
     result = session.sql("SELECT twice(COLLECT(s))['a'] AS n FROM (VALUES ('a'), ('b'), ('a')) AS t(s)")

@@ -8,13 +8,13 @@ use std::time::Duration;
 
 use arrow::array::AsArray as _;
 use arrow::compute::cast;
-use arrow::datatypes::{DataType, Int64Type, SchemaRef, TimeUnit};
+use arrow::datatypes::{DataType, Int64Type, Schema, SchemaRef};
 use bytes::Bytes;
 use crossbeam_utils::sync::Parker;
 use weir_connectors_api::history::{ALLOW_GAPS, ASSUME_COMPLETE, LINK, POSITION, TABLE, TIME};
 use weir_connectors_api::testing::{source, source_context};
 use weir_dataflow::schema::encode_schema;
-use weir_dataflow::testing::schema;
+use weir_dataflow::types::{LogicalField, LogicalType};
 use weir_dataflow::{Result, SlotWaker, SourceEvent};
 use weir_proto::v1;
 
@@ -38,14 +38,16 @@ struct Job {
 }
 
 fn columns(names: &[&str]) -> SchemaRef {
-    let data_type = |name: &str| match name {
-        "ts" => DataType::Timestamp(TimeUnit::Millisecond, None),
-        "part" | "link" => DataType::Utf8,
-        _ => DataType::Int64,
+    let field = |name: &&str| {
+        let logical_type = match *name {
+            // Its milliseconds stay unless the source cuts them.
+            "ts" => LogicalType::Timestamp(0),
+            "part" | "link" => LogicalType::VarChar(u32::MAX),
+            _ => LogicalType::BigInt,
+        };
+        LogicalField::nullable(logical_type).to_field(name)
     };
-    schema(&Vec::from_iter(
-        names.iter().map(|name| (*name, data_type(name))),
-    ))
+    SchemaRef::new(Schema::new(Vec::from_iter(names.iter().map(field))))
 }
 
 impl Job {
@@ -154,6 +156,23 @@ fn the_last_archived_time_may_be_incomplete() {
         job.finish().unwrap(),
         Vec::from_iter((0..20).map(|value| value / 4))
     );
+}
+
+#[test]
+fn an_archive_of_cut_times_matches_the_stream() {
+    let mut world = topic(0..20, 5, 10);
+    for (number, row) in (0..).zip(&mut world.splits[0].rows) {
+        row.time = number * 400;
+    }
+    for (number, row) in (0..).zip(&mut world.archive) {
+        row.time = number * 400 / 1000 * 1000;
+    }
+    for placement in [BY_POSITION, BY_TIME] {
+        let mut job = Job::new(&world, &[placement]);
+        job.spec.cuts_times = true;
+        assert_eq!(job.finish().unwrap(), Vec::from_iter(0..20));
+        assert!(Job::new(&world, &[placement]).finish().is_err());
+    }
 }
 
 #[test]
