@@ -15,8 +15,8 @@ use weir_expr::eval::evaluate_predicate;
 use crate::accumulator::Overflows;
 use crate::holding::{Change, Failing};
 
-const UPDATES: &str =
-    "The dead-letter table does not apply, because the operator's input has updates";
+const NOT_DIVERTED: &str = "The dead-letter table does not apply to updating input, or to a result that an \
+                            outer join or a subquery would replace with NULL";
 
 /// The default lets every error through.
 #[derive(Default)]
@@ -126,13 +126,12 @@ impl FailedRows {
     pub fn permit(&self, overflows: &Overflows) -> Result<()> {
         match overflows.values().next() {
             Some(error) if !self.diverts_final_rows() => {
-                let note = if self.reporter.has_dead_letter_table() {
-                    ". The dead-letter table does not apply to updating input, or to a result that an \
-                     outer join or a subquery would replace with NULL"
+                let message = if self.reporter.has_dead_letter_table() {
+                    format!("{error}. {NOT_DIVERTED}")
                 } else {
-                    ""
+                    error.clone()
                 };
-                Err(Error::Expression(format!("{error}{note}")))
+                Err(Error::Expression(message))
             }
             _ => Ok(()),
         }
@@ -177,7 +176,7 @@ impl FailedRows {
 
     fn explained(&self, error: ExprError) -> ExprError {
         if self.reporter.has_dead_letter_table() && !self.reporter.diverts_errors() {
-            return error.with_note(UPDATES);
+            return error.with_note(NOT_DIVERTED);
         }
         error
     }

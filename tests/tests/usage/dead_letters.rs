@@ -276,30 +276,41 @@ fn only_a_row_that_stays_in_updating_input_is_a_dead_letter() {
 
 #[test]
 fn an_overflowing_sum_is_not_taken_for_a_sum_of_no_rows() {
-    let sum = "(SELECT SUM(2000000000) FROM t y WHERE y.id > x.id)";
-    let (result, letters) = run(LETTERS, &format!("SELECT COALESCE({sum}, 0) FROM t x"));
-    result.refuses(&["overflows INT", "outer join or a subquery"]);
-    assert_eq!(letters, json!([]));
+    let sum = "SELECT SUM(9000000000000000000) AS total FROM t y";
+    let correlated = format!("SELECT COALESCE(({sum} WHERE y.id > x.id), 0) FROM t x");
+    let filtered = format!(
+        "SELECT COALESCE(total, 0) FROM t LEFT JOIN ({sum} GROUP BY id / 2 HAVING COUNT(*) > 1) ON id < total"
+    );
+    for (mode, query) in [("streaming", correlated), ("batch", filtered)] {
+        let (result, letters) = run_in(mode, RECORDS, LETTERS, &query);
+        result.refuses(&["overflows BIGINT", "outer join or a subquery"]);
+        assert_eq!(letters, json!([]), "{query}");
+    }
 }
 
 #[test]
 #[ignore = "long: make test-full"]
 fn an_overflowing_group_is_a_dead_letter_unless_a_join_would_show_its_absence() {
-    let sums = "(SELECT id / 2 AS k, SUM(2000000000) AS total FROM t GROUP BY id / 2)";
+    let sums = "(SELECT id / 2 AS k, SUM(9000000000000000000) AS total FROM t GROUP BY id / 2)";
     for (query, rows) in [
         (
-            "SELECT VAR_POP(id * 1000000) FROM t GROUP BY id / 2".to_owned(),
+            "SELECT VAR_POP(id * 9000000000) FROM t GROUP BY id / 2".to_owned(),
             "+I[0]",
         ),
         (
             format!("SELECT total FROM {sums} LEFT JOIN t ON id = k"),
-            "+I[2000000000]",
+            "+I[9000000000000000000]",
         ),
         (
-            format!("SELECT id FROM t WHERE id * 2e9 IN (SELECT total FROM {sums})"),
+            format!(
+                "SELECT id FROM t WHERE id + 8999999999999999999 IN (SELECT total FROM {sums})"
+            ),
             "+I[1]",
         ),
-        ("SELECT COALESCE(SUM(2000000000), 0) FROM t".to_owned(), ""),
+        (
+            "SELECT COALESCE(SUM(9000000000000000000), 0) FROM t".to_owned(),
+            "",
+        ),
     ] {
         let (result, letters) = run_in("batch", RECORDS, LETTERS, &query);
         assert_eq!(result.fine().trim(), rows, "{query}");

@@ -1,6 +1,7 @@
 //! The dead-letter sink. It has no inputs in the plan, so that it affects the identity of no operator.
 
 use weir_dataflow::agg::{SQUARED_DISTANCES, Variance};
+use weir_expr::width::declared_if_wide;
 use weir_proto::v1;
 use weir_proto::v1::aggregate_call::UniqueKeys;
 use weir_proto::v1::expression_node::{self, literal};
@@ -120,12 +121,30 @@ fn is_missed_by_join(node: &Node, nodes: &[Node]) -> bool {
         matches!(call.function.as_str(), "SUM" | "AVG" | SQUARED_DISTANCES)
             || Variance::of(&call.function).is_some()
     };
-    let calls = match &node.kind {
-        Kind::GroupAggregate(spec) => &spec.aggregates,
-        Kind::WindowAggregate(spec) if spec.phase() != Phase::Local => &spec.aggregates,
-        _ => return false,
+    let overflows = match &node.kind {
+        Kind::GroupAggregate(spec) => spec.aggregates.iter().any(can_overflow),
+        Kind::WindowAggregate(spec) if spec.phase() != Phase::Local => {
+            spec.aggregates.iter().any(can_overflow)
+        }
+        // It narrows the results in place of their aggregation.
+        Kind::Calc(_) => has_aggregates(node, nodes) && reads_wide_numbers(node, nodes),
+        _ => false,
     };
-    calls.iter().any(can_overflow) && reaches_padding(node, nodes)
+    overflows && reaches_padding(node, nodes)
+}
+
+fn reads_wide_numbers(node: &Node, nodes: &[Node]) -> bool {
+    let inputs = node.inputs.iter();
+    let mut schemas = inputs.flat_map(|input| nodes[input.from].decoded_schema());
+    schemas.any(|schema| (schema.fields().iter()).any(|field| declared_if_wide(field).is_some()))
+}
+
+/// Whether the rows are the results of groups. A join takes a missing one for a group without rows.
+pub(super) fn has_aggregates<'a>(mut node: &'a Node, nodes: &'a [Node]) -> bool {
+    while let (Kind::Calc(_), [input]) = (&node.kind, &node.inputs[..]) {
+        node = &nodes[input.from];
+    }
+    node.aggregation().is_some()
 }
 
 /// Whether a join would show that a row of this node is missing.

@@ -5,7 +5,7 @@ use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
 
 use super::Lowering;
-use super::dead_letters::reaches_padding;
+use super::dead_letters::{has_aggregates, reaches_padding};
 use super::identity::meaning;
 use crate::rel::operator::{Node, NodeId};
 
@@ -105,12 +105,4 @@ fn input_key(id: NodeId, nodes: &[Node]) -> Option<Vec<u32>> {
         }
         _ => node.input_key.clone(),
     }
-}
-
-/// Whether the rows are the results of groups. A join takes a missing one for a group without rows.
-fn has_aggregates<'a>(mut node: &'a Node, nodes: &'a [Node]) -> bool {
-    while let (Kind::Calc(_), [input]) = (&node.kind, &node.inputs[..]) {
-        node = &nodes[input.from];
-    }
-    node.aggregation().is_some()
 }
