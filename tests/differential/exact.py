@@ -8,6 +8,8 @@ DuckDB computes each of them exactly, so neither its types nor the order in whic
    such a value, and Weir must fail. If they are equal, Weir may give that answer or fail.
 """
 
+import dataclasses
+
 from tree import Node, dialects
 
 BITS = {"TINYINT": 8, "SMALLINT": 16, "INT": 32, "BIGINT": 64}
@@ -90,3 +92,9 @@ def either(guard: Node, condition: Node) -> Node:
 def filtered(function: str, value: Node, guard: Node) -> Node:
     """DuckDB evaluates the argument of an aggregate before its FILTER."""
     return dialects(f"{function}({{0}}) FILTER (WHERE {{1}})", f"{function}(CASE WHEN {{1}} THEN {{0}} END)", value, guard)
+
+
+def compared_exactly(value: Node) -> Node:
+    """A number beyond the range of a join key equals no key, so Weir need not cast it."""
+    head, *rest = value.duckdb or ("",)
+    return dataclasses.replace(value, duckdb=("narrowed(", *rest)) if head == "converted(" else value

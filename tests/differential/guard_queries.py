@@ -193,7 +193,7 @@ class GuardQueries(Draws):
         keys = f"{self.keys()} AS y"
         condition = self.pick(
             exact.both(self.row_guard(), sql(self.value(), f" {self.pick('=', '=', '<')} y.n")),
-            exact.both(sql("x.k = y.k"), self.pick(self.condition(), self.compared(self.value(), "y.n"))),
+            exact.both(sql("x.k = y.k"), self.pick(self.condition(), sql(self.value(), " < y.n"), sql(exact.compared_exactly(self.value()), " = y.n"))),
         )
         first, second = self.random.sample([rows, keys], 2)
         select = "SELECT x.id, y.id AS y_id FROM "
