@@ -30,7 +30,7 @@ FAMILIES: dict[str, tuple[type[Draws], int]] = {
     "partners": (scalable_queries.PartnerQueries, 3),
     "growth": (scalable_queries.ScalableQueries, 1),
 }
-CHECKPOINTS = ("execution.checkpointing.interval", "10 ms")
+CHECKPOINTS = ("execution.checkpointing.interval", "2 ms")
 UNALIGNED = ("execution.checkpointing.unaligned.enabled", "true")
 OPTIMIZATIONS = (("table.exec.mini-batch.enabled", "true"), ("table.optimizer.multi-join.enabled", "true"))
 

@@ -51,7 +51,8 @@ class GuardQueries(Draws):
         self.leaks = generator.random() < LEAKING_SHARE
 
     def any(self, is_batch: bool) -> tuple[str, Node]:
-        return self.one_of([self.guard_below] * 4 + [self.guard_in_view, self.guard_in_expression, self.guard_in_aggregate, self.guard_in_join])
+        shapes = [self.guard_in_view, self.guard_in_expression, self.guard_in_aggregate, self.guard_in_join, self.guard_by_correlation, self.guard_after_value]
+        return self.one_of([self.guard_below] * 3 + shapes)
 
     def table(self) -> str:
         return self.pick("facts", "facts", "revised")
@@ -202,3 +203,24 @@ class GuardQueries(Draws):
             sql(select, f"{first}, {second} WHERE ", condition),
             sql(f"SELECT {first[-1]}.id FROM {first} WHERE {self.pick('', 'NOT ')}EXISTS (SELECT 1 FROM {second} WHERE ", condition, ")"),
         )
+
+    def guard_by_correlation(self) -> Node:
+        """A subquery reads only the rows that belong to an outer row. DuckDB would evaluate its expressions for all."""
+        rows = f" FROM {self.table()} AS x WHERE "
+        keys = f" FROM {self.keys()} AS y"
+        correlation = sql(self.pick("x.k = y.k", "x.k = y.k", "x.k <= y.k"))
+        value = dialects("{0}", "CASE WHEN {1} THEN {0} END", self.value(), correlation)
+        aggregated = sql(f"(SELECT {self.pick('SUM', 'MAX')}(", value, ")", rows, correlation, ")")
+        counted = sql("(SELECT COUNT(*)", rows, exact.both(correlation, self.condition()), ")")
+        scalar = self.pick(aggregated, counted)
+        return self.pick(
+            sql("SELECT y.id, ", scalar, " AS o", keys),
+            sql("SELECT y.id", keys, " WHERE ", self.compared(scalar, 1, 2)),
+            sql("SELECT y.id", keys, f" WHERE y.n {self.pick('IN', 'NOT IN')} (SELECT x.den", rows, exact.both(correlation, self.condition()), ")"),
+        )
+
+    def guard_after_value(self) -> Node:
+        """The query computes a value before it excludes the row, which Weir may do in either order."""
+        rows = sql("(SELECT x.id, x.k, x.kind, ", self.value(), f" AS o FROM {self.table()} AS x) AS x")
+        source = self.pick(sql(rows, " WHERE ", self.guard()), self.joined(rows))
+        return self.pick(sql("SELECT x.id, x.o FROM ", source), sql("SELECT x.k, MAX(x.o) AS o FROM ", source, " GROUP BY x.k"))

@@ -34,7 +34,7 @@ def generate(generator: random.Random) -> tuple[Table, ...]:
 
 class RatioQueries(Draws):
     def any(self, is_batch: bool) -> tuple[str, Node]:
-        return self.one_of([self.part_of_total] * 3 + [self.equal_totals, self.ratio_in_group, self.padded_divisor])
+        return self.one_of([self.part_of_total] * 3 + [self.ratio_in_condition, self.equal_totals, self.ratio_in_group, self.padded_divisor])
 
     def rows(self) -> Node:
         table = self.pick("sales", "sales", "ledger")
@@ -87,6 +87,18 @@ class RatioQueries(Draws):
             (self.pick(overall, correlated), parts),
         )
         return self.consumer(self.share(sql("p.part"), divisor), sql(" FROM ", source))
+
+    def ratio_in_condition(self) -> Node:
+        """A join evaluates the ratio for each pair."""
+        rows = self.rows()
+        parts = sql("(SELECT r.k, r.g, SUM(r.amount) AS part FROM ", rows, " GROUP BY r.k, r.g) AS p")
+        totals = sql("(SELECT r.g, SUM(r.amount) AS total FROM ", rows, self.sometimes(0.15, " WHERE r.amount < 100"), " GROUP BY r.g) AS t")
+        condition = exact.both(sql("p.g = t.g"), self.compared(self.share(sql("p.part"), sql("t.total")), 1, 20))
+        first, second = self.random.sample([parts, totals], 2)
+        return self.pick(
+            sql("SELECT p.k, t.total FROM ", first, f" {self.pick(*JOINS)} ", second, " ON ", condition),
+            sql("SELECT * FROM ", first, f" WHERE {self.pick('', 'NOT ')}EXISTS (SELECT 1 FROM ", second, " WHERE ", condition, ")"),
+        )
 
     def single_parts(self, rows: Node, measure: str) -> Node:
         return sql(f"(SELECT r.id AS k, r.g, {'r.amount' if 'amount' in measure else 'CAST(1 AS BIGINT)'} AS part FROM ", rows, ") AS p")
