@@ -3,11 +3,14 @@
 //! An equality that stays as it is may become a key that fails on any row of its input. For an early one, see [`crate::rel::join_keys`].
 
 use datafusion_expr::{BinaryExpr, Expr, Operator};
+use weir_expr::functions::attempt::{check, early};
+use weir_expr::tree;
 
-use crate::rel::Column;
+use crate::rel::failure::can_fail;
 use crate::rel::guard::{self, in_two};
 use crate::rel::inputs::{all_inputs, read_by};
 use crate::rel::join_keys::reads_both;
+use crate::rel::{Column, python};
 
 /// A relation of FROM other than the first one.
 pub(super) struct Joined {
@@ -29,9 +32,15 @@ fn may_be_key(condition: &Expr, width: usize) -> bool {
         && (is_pair(left, right) || is_pair(right, left))
 }
 
-fn push_in_two(conditions: &mut Vec<Expr>, condition: Expr, columns: &[Column]) {
-    let (early, check) = in_two(condition, columns);
-    conditions.extend(early.into_iter().chain(check));
+/// An equality that follows a condition on both inputs. A side can fail as a key, where it is stored, although the comparison cannot.
+fn push_later_key(conditions: &mut Vec<Expr>, equality: Expr, columns: &[Column]) {
+    let sides = tree::operands(&equality);
+    let is_fallible = sides.into_iter().any(|side| can_fail(side, columns));
+    if is_fallible && !python::is_called(&equality) {
+        conditions.extend([early(equality.clone()), check(equality)]);
+    } else {
+        conditions.push(equality);
+    }
 }
 
 /// The conjuncts of ON, over `columns` of which the left input has `width`.
@@ -41,7 +50,7 @@ pub(super) fn of_on(written: Vec<Expr>, columns: &[Column], width: usize) -> Vec
     for condition in written {
         let excludes_pairs = reads_both(&condition, width);
         if is_guarded && may_be_key(&condition, width) {
-            push_in_two(&mut conditions, condition, columns);
+            push_later_key(&mut conditions, condition, columns);
         } else {
             conditions.push(condition);
         }
@@ -63,13 +72,14 @@ pub(super) fn of_where(written: Vec<Expr>, columns: &[Column], joins: &[Joined])
         }
         let join = (joins.iter().rposition(|join| join.first_column <= last))
             .filter(|join| reads_both(&condition, joins[*join].first_column));
-        let is_first_key = join.is_some_and(|own| {
-            guarded < Some(own) && may_be_key(&condition, joins[own].first_column)
-        });
-        if is_first_key {
+        let is_key = join.is_some_and(|own| may_be_key(&condition, joins[own].first_column));
+        if !is_key {
+            let (early, check) = in_two(condition, columns);
+            conditions.extend(early.into_iter().chain(check));
+        } else if guarded < join {
             conditions.push(condition);
         } else {
-            push_in_two(&mut conditions, condition, columns);
+            push_later_key(&mut conditions, condition, columns);
         }
         guarded = guarded.max(join);
     }

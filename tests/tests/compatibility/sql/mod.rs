@@ -77,7 +77,7 @@ macro_rules! groups {
 
 groups! {
     stateless: batch changelog_functions expressions functions lookup_joins unnest;
-    stateful: aggregates changelog_modes changelog_normalize deduplication exact
+    stateful: aggregates changelog_modes changelog_normalize deduplication exact guards
         interval_joins joins match_recognize multi_joins over queries ranks set_operations state subqueries sums
         temporal_joins ttl variant wide_numbers windows;
 }

@@ -8,10 +8,10 @@ use std::sync::Arc;
 use datafusion_common::ScalarValue;
 use datafusion_expr::Expr;
 use weir_common::settings::DEAD_LETTER_TABLE;
-use weir_dataflow::types::LogicalField;
+use weir_dataflow::types::{LogicalField, LogicalType};
 use weir_expr::coerce::types::STRING;
 use weir_expr::coerce::{KNOWN_AS, case};
-use weir_expr::functions::attempt::{FAILURE_COLUMN, early, failure, postponed};
+use weir_expr::functions::attempt::{FAILURE_COLUMN, early, failure, or_null, postponed};
 
 use super::{Sub, boolean};
 use crate::context::PlanContext;
@@ -98,14 +98,11 @@ fn calc(
     let earlier = carrying.as_ref().map(|_| input_ref(input.columns.len()));
     let conditions = filter.map_or_else(Vec::new, conjuncts);
     let (mut conditions, checks) = guard::all_in_two(conditions, &input.columns);
-    // A number that only exceeds its type may still have a consumer that takes it.
-    let fails = |value: &Expr| can_fail(&value.clone().is_null(), &input.columns);
-    let is_fallible = Vec::from_iter(computed.iter().map(|(value, _)| fails(value)));
-    let values = computed
+    let attempts = computed
         .iter()
-        .zip(&is_fallible)
-        .filter(|(_, fails)| **fails);
-    let values = values.map(|((value, _), _)| (*value).clone());
+        .map(|(value, column)| attempt(value, column, &input.columns));
+    let attempts = Vec::from_iter(attempts);
+    let values = attempts.iter().flatten().cloned();
     let inherited = (earlier.clone()).map(|message| postponed(boolean(Some(true)), message));
     let attempted = Vec::from_iter(inherited.into_iter().chain(checks).chain(values));
     if attempted.is_empty() {
@@ -120,8 +117,8 @@ fn calc(
         }
     }
     let mut projection = Vec::with_capacity(computed.len() + 1);
-    for ((value, column), is_fallible) in computed.iter().zip(is_fallible) {
-        projection.push(if is_fallible {
+    for ((value, column), attempt) in computed.iter().zip(attempts) {
+        projection.push(if attempt.is_some() {
             unless_failed(value, column, &message)?
         } else {
             (*value).clone()
@@ -134,6 +131,14 @@ fn calc(
         conjunction(conditions),
         projection,
     )))
+}
+
+/// What shows the failures of a value, if it has any. A number may exceed its type, but aggregates and joins store no integer beyond BIGINT.
+fn attempt(value: &Expr, column: &Column, input: &[Column]) -> Option<Expr> {
+    if column.field.logical_type == LogicalType::BigInt {
+        return can_fail(value, input).then(|| or_null(value.clone(), Some(boolean(Some(true)))));
+    }
+    can_fail(&value.clone().is_null(), input).then(|| value.clone())
 }
 
 /// The value, or any other of its column where the row has a message.
