@@ -194,7 +194,12 @@ impl<'a> Lowering<'a> {
                     Some(node) => node,
                     None => self.join(rel, join)?,
                 };
-                for check in join_checks::of(join) {
+                let is_chain = matches!(node.kind, Kind::MultiJoin(_));
+                let joins = std::iter::successors(Some(join), |join| match &join.left.op {
+                    RelOp::Join(left) if is_chain => Some(left),
+                    _ => None,
+                });
+                for check in joins.flat_map(join_checks::of) {
                     self.lower(&check)?;
                 }
                 node

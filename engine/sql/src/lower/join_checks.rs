@@ -1,5 +1,5 @@
 //! Raises the errors that a join's input sets aside: those of a key that follows another condition on both inputs, as in
-//! `a.k = b.k AND CAST(a.s AS INT) = b.n`, and those of a condition in EXISTS or IN. See [`guard::beside`].
+//! `a.k = b.k AND CAST(a.s AS INT) = b.n`, and those of some conditions on that input. See [`guard::beside`].
 //!
 //! The join never brings such a row to the partners that make its failure an error. A semi join beside it does: it gets only those
 //! rows, and the columns of the other input that the rest of the condition reads. It emits nothing, and has no consumer.

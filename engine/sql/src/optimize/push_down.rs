@@ -7,6 +7,7 @@ use datafusion_expr::{BinaryExpr, Expr, Operator};
 use weir_expr::tree;
 use weir_proto::v1::{JoinKind, WindowKind};
 
+use super::merge;
 use crate::budget;
 use crate::rel::expr::{conjunction, conjuncts, is_true, unchecked};
 use crate::rel::fold::fold;
@@ -190,12 +191,9 @@ impl PushDown {
             JoinKind::Inner => {
                 guard::split_at_python(guard::joined([own, above].concat()), &columns)
             }
-            JoinKind::Semi | JoinKind::Anti if join.shape == JoinShape::Regular => {
-                (with_checks_beside(&mut join, own), above)
-            }
             _ => (own, above),
         };
-        join.condition = conjunction(own);
+        join.condition = conjunction(with_checks_beside(&mut join, own));
         filter_by(
             Rel::new(RelOp::Join(join), rel.columns.clone(), rel.window),
             above,
@@ -203,21 +201,37 @@ impl PushDown {
     }
 }
 
-/// Takes the checks of single inputs out of the condition of a semi or anti join, and returns the rest. With them, the join would store
-/// more than keys, and could not stop at the first partner.
+/// Takes checks of single inputs out of the condition of a regular join, and returns the rest.
+///
+/// With them, a semi or anti join would store more than keys, and could not stop at the first partner. Another join would store their
+/// columns, which the state of release 0.4.0 lacks unless the input is a table. That matters where they cannot be NULL in earlier rows.
 fn with_checks_beside(join: &mut Join, mut conditions: Vec<Expr>) -> Vec<Expr> {
-    let width = join.left.columns.len();
+    if join.shape != JoinShape::Regular {
+        return conditions;
+    }
+    let filtered = Sides::of_condition(join);
+    let is_filter = join.kind.is_filter();
     let mut checked = |input: &mut RelRef, first: usize| {
         let columns = first..first + input.columns.len();
+        let needs_values = |check: &Expr| {
+            let is_nullable = |at: usize| input.columns[at - first].field.nullable;
+            (input.updating || !all_inputs(check, is_nullable))
+                && !matches!(merge(input).op, RelOp::Scan(_))
+        };
         let is_own = |condition: &mut Expr| {
-            guard::is_check(condition) && all_inputs(condition, |at| columns.contains(&at))
+            guard::is_check(condition)
+                && all_inputs(condition, |at| columns.contains(&at))
+                && (is_filter || needs_values(condition))
         };
         let own = conditions.extract_if(.., is_own);
         let own = own.map(|check| replace_inputs(&check, |at| input_ref(at - first)));
-        *input = filter_by(input.clone(), own.map(guard::beside).collect());
+        let own = own.map(guard::beside).collect();
+        *input = filter_by(input.clone(), own);
     };
-    checked(&mut join.right, width);
-    if join.kind == JoinKind::Semi {
+    if filtered.right {
+        checked(&mut join.right, join.left.columns.len());
+    }
+    if filtered.left {
         checked(&mut join.left, 0);
     }
     conditions
