@@ -115,7 +115,12 @@ class EdgeQueries(Draws):
         if columns and depth <= 0:
             return sql(f"x.{self.random.choice(columns)}", kind=kind)
         flink, duckdb, operands = self.random.choice(FORMS[kind])
-        return dialects(flink, duckdb, *(self.expression(operand, self.random.randrange(depth)) for operand in operands), kind=kind)
+        return dialects(flink, duckdb, *(self.operand(operand, self.random.randrange(depth)) for operand in operands), kind=kind)
+
+    def operand(self, kind: str, depth: int) -> Node:
+        """Weir passes on more than 38 digits unless the query casts them, and DuckDB cannot."""
+        value = self.expression(kind, depth)
+        return dialects(f"CAST({{0}} AS {WIDE})", "{0}", value) if kind == WIDE and depth > 0 else value
 
     def aggregate(self, window: str = "") -> Node:
         kind = self.random.choice(EXACT)
