@@ -71,6 +71,12 @@ def arithmetic(kind: str) -> list[Form]:
     return forms
 
 
+def comparison(sign: str, left: str, right: str) -> Form:
+    """No decimal of DuckDB holds both a product of BIGINTs and a fraction. DOUBLE keeps the order of an integer and an amount."""
+    template = f"({{0}} {sign} {{1}})"
+    return template, f"(CAST({{0}} AS DOUBLE) {sign} CAST({{1}} AS DOUBLE))" if MONEY in (left, right) else template, (left, right)
+
+
 def forms() -> dict[str, list[Form]]:
     by_type = {kind: casts(kind) + arithmetic(kind) * 2 for kind in EXACT}
     by_type[MONEY] += [same(f"CAST({call} AS {MONEY})", MONEY) for call in ("ROUND({0}, 1)", "ROUND({0}, -1)", "CEIL({0})", "FLOOR({0})")]
@@ -78,7 +84,7 @@ def forms() -> dict[str, list[Form]]:
         by_type["INT"].append((f"TIMESTAMPDIFF({unit}, {{0}}, {{1}})", f"narrowed(date_sub('{unit}', {{0}}, {{1}}), {bounds('INT')})", (TIMESTAMP, TIMESTAMP)))
         by_type["BIGINT"].append(same(f"EXTRACT({unit} FROM {{0}})", TIMESTAMP))
     by_type["DOUBLE"] = [same("CAST({0} AS DOUBLE)", kind) for kind in EXACT] + [same(f"({{0}} {sign} {{1}})", "DOUBLE", "DOUBLE") for sign in "+-*"]
-    by_type["BOOLEAN"] = [same(f"({{0}} {sign} {{1}})", left, right) for sign in "<=" for left in EXACT[:5] for right in EXACT[:5]]
+    by_type["BOOLEAN"] = [comparison(sign, left, right) for sign in "<=" for left in EXACT[:5] for right in EXACT[:5]]
     by_type["DATE"] = [same("CAST({0} AS DATE)", TIMESTAMP), same("CAST(x.c AS DATE)"), same("TRY_CAST(x.c AS DATE)")]
     by_type[TIMESTAMP] = [
         *(same(f"({{0}} {sign} INTERVAL '1' {unit})", TIMESTAMP) for sign in "+-" for unit in ("DAY", "MONTH")),
@@ -120,7 +126,7 @@ class EdgeQueries(Draws):
     def operand(self, kind: str, depth: int) -> Node:
         """Weir passes on more than 38 digits unless the query casts them, and DuckDB cannot."""
         value = self.expression(kind, depth)
-        return dialects(f"CAST({{0}} AS {WIDE})", "{0}", value) if kind == WIDE and depth > 0 else value
+        return dialects(f"CAST({{0}} AS {WIDE})", "attempted({0})", value) if kind == WIDE and depth > 0 else value
 
     def aggregate(self, window: str = "") -> Node:
         kind = self.random.choice(EXACT)

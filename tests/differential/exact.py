@@ -22,6 +22,7 @@ CREATE MACRO failed() AS NULL;
 CREATE MACRO overflowed(v) AS v;
 CREATE MACRO converted(v, low, high) AS CASE WHEN v < low OR v > high THEN failed() ELSE v END;
 CREATE MACRO narrowed(v, low, high) AS CASE WHEN v < low OR v > high THEN overflowed(v) ELSE v END;
+CREATE MACRO attempted(v) AS CASE WHEN TRY(v IS NULL) IS NULL THEN failed() ELSE v END;
 CREATE MACRO parsed(s) AS CASE WHEN s IS NOT NULL AND TRY_CAST(s AS INT) IS NULL THEN failed() ELSE TRY_CAST(s AS INT) END;
 CREATE MACRO quotient(a, b) AS CASE WHEN b = 0 AND a IS NOT NULL THEN failed() ELSE a::HUGEINT // NULLIF(b, 0) END;
 CREATE MACRO remainder(a, b) AS CASE WHEN b = 0 AND a IS NOT NULL THEN failed() ELSE a::HUGEINT % NULLIF(b, 0) END;
