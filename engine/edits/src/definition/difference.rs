@@ -122,8 +122,9 @@ pub(super) fn is_lossless(from: Option<&LogicalType>, to: Option<&LogicalType>) 
 pub(crate) fn difference(old: &Definition, new: &Definition) -> Option<Difference> {
     let is_retyped = Retyping::of(old.data_type(), new.data_type()) == Retyping::Other;
     let mut worst = is_retyped.then_some(Difference::Values);
+    let mut seen = BTreeSet::new();
     // The flag is set within an attempt, where the old job has survived its failures.
-    let (mut seen, mut pending) = (BTreeSet::new(), vec![(old, new, false)]);
+    let mut pending = vec![(old, new, false)];
     while let Some((old, new, is_attempted)) = pending.pop() {
         if old.exact() == new.exact() || !seen.insert((old.exact(), new.exact(), is_attempted)) {
             continue;

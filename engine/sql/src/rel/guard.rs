@@ -70,7 +70,8 @@ pub(crate) fn in_two(condition: Expr, columns: &[Column]) -> (Option<Expr>, Opti
 
 /// [`in_two`] for each conjunct.
 pub(crate) fn all_in_two(conditions: Vec<Expr>, columns: &[Column]) -> (Vec<Expr>, Vec<Expr>) {
-    let (mut early, mut checks) = (Vec::new(), Vec::new());
+    let mut early = Vec::new();
+    let mut checks = Vec::new();
     for condition in conditions {
         let (own, check) = in_two(condition, columns);
         early.extend(own);

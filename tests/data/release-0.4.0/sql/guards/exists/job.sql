@@ -1,0 +1,7 @@
+CREATE TABLE events (id INT, k INT, s STRING, d INT) WITH ('connector' = 'filesystem', 'path' = 'input/events', 'format' = 'json');
+CREATE TABLE t (k INT, n INT) WITH ('connector' = 'filesystem', 'path' = 'input/t', 'format' = 'json');
+CREATE VIEW r AS SELECT id, MAX(k) AS k, MAX(s) AS s, MAX(d) AS d FROM events GROUP BY id;
+CREATE TABLE changes (`k` INT)
+WITH ('connector' = 'filesystem', 'path' = '/proc/self/cwd/output', 'format' = 'debezium-json');
+INSERT INTO changes
+SELECT t.k FROM t WHERE EXISTS (SELECT 1 FROM r WHERE r.k = t.k AND 10 / r.d IN (1, 10));

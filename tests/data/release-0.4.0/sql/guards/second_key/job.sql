@@ -1,0 +1,7 @@
+CREATE TABLE events (id INT, k INT, s STRING, d INT) WITH ('connector' = 'filesystem', 'path' = 'input/events', 'format' = 'json');
+CREATE TABLE t (k INT, n INT) WITH ('connector' = 'filesystem', 'path' = 'input/t', 'format' = 'json');
+CREATE VIEW r AS SELECT id, MAX(k) AS k, MAX(s) AS s, MAX(d) AS d FROM events GROUP BY id;
+CREATE TABLE changes (`id` INT, `k` INT)
+WITH ('connector' = 'filesystem', 'path' = '/proc/self/cwd/output', 'format' = 'debezium-json');
+INSERT INTO changes
+SELECT r.id, t.k FROM r LEFT JOIN t ON r.k = t.k AND CAST(r.s AS INT) = t.n;
