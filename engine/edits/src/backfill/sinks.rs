@@ -193,7 +193,10 @@ pub fn routes<'a>(
         let contents = left.min().unwrap_or(SinkContents::Complete);
         // A primary key lets the result replace the rows of a changelog that are not retracted.
         let has_inserts = writer.takes_changes && !is_updating && !previous.is_empty();
-        let is_rewritten = (has_inserts || is_updating && contents != SinkContents::Complete)
+        // Sinks that are now one may have deleted each other's rows, which their replay does not repeat.
+        let sinks = writers.iter().filter(|other| other.shares_table(writer));
+        let is_known = contents == SinkContents::Complete && previous.len() <= sinks.count();
+        let is_rewritten = (has_inserts || is_updating && !is_known)
             && !writer.node.spec.primary_key.is_empty()
             && previous.iter().all(|old| old.key() == writer.key());
         let mode = if keeps_nothing {

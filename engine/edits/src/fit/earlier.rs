@@ -119,6 +119,7 @@ pub(super) fn add_migration(
         };
     format!(
         "{refusal}\nif the script is unchanged, this release plans it differently to correct its results, and a backfill applies that; \
-         keep all state and the old behavior by {other_way}running COMPILE PLAN with {release} and starting that plan from the snapshot"
+         an application keeps its stored plan until then, and another job keeps all state and the old behavior by {other_way}running \
+         COMPILE PLAN with {release} and starting that plan from the snapshot"
     )
 }

@@ -119,6 +119,9 @@ fn reason(name: &str, owner: &str) -> String {
                 "option 'scan.watermark.advance-when-quiet' of {owner} or its WATERMARK has changed"
             )
         }
+        Some((_, "has_deletion_times")) => {
+            format!("the deletions in the table of {owner} now end their versions at other times")
+        }
         Some((_, "splits_sessions")) => {
             "a retraction does not shorten or split the sessions that are open now".to_owned()
         }

@@ -173,9 +173,9 @@ fn check_options(first: &SinkPlan, other: &SinkPlan) -> Result<()> {
         return Ok(());
     };
     Err(SqlError::new(format!(
-        "the INSERTs into '{}' and '{}' write the same keyed table with different values of '{key}', so a deletion \
-         from one of them could remove the row of the other",
-        first.table, other.table
+        "two INSERTs write the keyed table '{}' with different values of '{key}', so a deletion from one of them \
+         could remove the row of the other",
+        other.table
     ))
     .hint(format!(
         "give both the same options, or set '{UPSERT_MATERIALIZE}' to 'NONE' if they never have the same key"

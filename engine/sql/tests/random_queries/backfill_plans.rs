@@ -247,6 +247,20 @@ fn a_changelog_whose_rows_are_not_known_is_rewritten_if_it_has_a_key() {
 }
 
 #[test]
+fn a_keyed_changelog_is_rewritten_if_its_sinks_become_one() {
+    let inserts = "SET 'table.exec.sink.upsert-materialize' = 'NONE';
+        CREATE TABLE sums (k BIGINT PRIMARY KEY NOT ENFORCED, v BIGINT) WITH ('connector' = 'filesystem', 'path' = '/sums', 'format' = 'debezium-json');
+        CREATE VIEW counts AS SELECT shop, COUNT(*) AS n FROM sales GROUP BY shop;
+        EXECUTE STATEMENT SET BEGIN
+          INSERT INTO sums SELECT * FROM counts WHERE n = 1; INSERT INTO sums SELECT * FROM counts WHERE n = 2;
+        END";
+    assert_eq!(
+        outcome(inserts, ("'NONE'", "'AUTO'"), SinkContents::Complete),
+        "table 'sums' receives the whole result, and deletions of the keys that disappear. "
+    );
+}
+
+#[test]
 fn a_join_with_the_current_row_cannot_be_replayed_exactly() {
     let script = "CREATE VIEW ages AS SELECT id, age FROM users;
         INSERT INTO keyed SELECT age, SUM(amount) FROM sales JOIN ages FOR SYSTEM_TIME AS OF PROCTIME() ON id = shop GROUP BY age";
