@@ -34,7 +34,7 @@ fn fixture(kind: JoinKind, lower: i64, upper: i64, memory_bytes: usize) -> Fixtu
     timed_join::fixture(Kind::IntervalJoin(spec), memory_bytes)
 }
 
-/// The same for the rows of [`conditions`].
+/// A [`fixture`] for the rows of [`conditions`].
 fn with_condition(kind: JoinKind, (lower, upper): (i64, i64), condition: Condition) -> Fixture {
     let spec = v1::IntervalJoin {
         join: Some(v1::Join {

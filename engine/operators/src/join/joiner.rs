@@ -252,7 +252,8 @@ impl<R: Rule> Joiner<R> {
     /// The next part of the chunk's result.
     fn join_part(&mut self, chunk: &mut Chunk, page: Page) -> Result<Option<Batch>> {
         let (rule, store, pairs) = (&self.rule, &mut self.store, &mut self.pairs);
-        let (mut room, mut goes_on) = (page, self.changes.is_empty());
+        let mut room = page;
+        let mut goes_on = self.changes.is_empty();
         while goes_on {
             let span = |row: usize| rule.span(row..row + 1);
             let wanted = |row: usize| rule.wanted(chunk, row);

@@ -24,7 +24,7 @@ const MATCHED: [Standing; 2] = [Standing::Aging, Standing::Settled];
 
 /// See the module.
 pub struct Review {
-    /// What a row without a partner is in the result.
+    /// The kind in which a row is emitted when it loses its last partner.
     kind: RowKind,
     /// By join key, the right rows that have been retracted.
     retracted: BTreeMap<Vec<u8>, Vec<Vec<u8>>>,
@@ -163,7 +163,7 @@ impl Review {
         slots
     }
 
-    /// Those of each of the first keys.
+    /// The retracted values of each of the first keys.
     fn retracted_values(
         &self,
         keys: usize,
@@ -266,7 +266,7 @@ impl<'a> Key<'a> {
         let (mut lonely, suspects) = if self.partners.comparison.is_equality() {
             (BTreeSet::new(), self.suspects_of_equality(retracted))
         } else {
-            // Of all values, `<>` can fail for one in the middle.
+            // With `<>`, the only right value has no partner, and it can lie in the middle.
             let least = Vec::from_iter(self.partners.least());
             (self.lonely_ends(retracted), least)
         };
@@ -354,7 +354,8 @@ impl Partners<'_> {
     }
 
     fn least(&mut self) -> Option<Sortable> {
-        let (list, mut least) = (self.list(), None);
+        let list = self.list();
+        let mut least = None;
         self.right
             .walk(list, (&ordered(), true), self.now_ms, |(value, ..)| {
                 least = Some(value.clone());

@@ -26,11 +26,11 @@ const UNSETTLED: &[Standing] = &[Standing::Unmatched, Standing::Aging];
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Wanted {
     All,
-    /// Any one.
+    /// One partner suffices.
     First,
-    /// Those that are not [settled](Standing::Settled).
+    /// It needs the partners that are not [settled](Standing::Settled).
     Unsettled,
-    /// The same, and at least one if there is any.
+    /// It needs the unsettled partners, and at least one partner if it has any.
     UnsettledOrFirst,
 }
 
@@ -88,7 +88,7 @@ pub struct Search {
     pub renewal: Option<Renewal>,
     /// Whether a review needs the values of the left rows that may match only a NULL.
     pub notes_loose_values: bool,
-    /// Those of the current chunk, once a sorted key has needed them.
+    /// The cells of the current chunk, once a sorted key has needed them.
     cells: Option<Vec<Cells>>,
     /// The candidates of the last round in ascending order, if the row has further ones.
     offered: Option<Vec<u32>>,
@@ -151,12 +151,14 @@ impl Search {
         wanted: Wanted,
         found: &mut Vec<u32>,
     ) -> Result<()> {
-        let (chunk, offered) = (probe.chunk, self.offered.take());
+        let chunk = probe.chunk;
+        let offered = self.offered.take();
         let is_settled = offered.is_some() && chunk.matches[probe.row] > 0;
         if is_settled || probe.span.as_ref().is_some_and(RangeInclusive::is_empty) {
             return Ok(());
         }
-        let (slot, now_ms) = (chunk.slots[probe.row], chunk.now_ms);
+        let slot = chunk.slots[probe.row];
+        let now_ms = chunk.now_ms;
         let cells = self.cells_of(chunk, probe.row)?;
         let lookups = self.lookups(probe, cells.as_deref(), side)?;
         let wanted = if cells.is_some() { wanted } else { Wanted::All };
@@ -209,7 +211,8 @@ impl Search {
         cells: Option<&[Sortable]>,
         side: &mut Side,
     ) -> Result<Vec<Lookup>> {
-        let (chunk, is_timed) = (probe.chunk, probe.span.is_some());
+        let chunk = probe.chunk;
+        let is_timed = probe.span.is_some();
         let slot = chunk.slots[probe.row];
         let all = self.comparison.as_ref().map_or(0, Comparison::all_columns);
         let known = cells.map_or(0, known_columns);
@@ -276,7 +279,8 @@ impl Search {
                 None => vec![Some(Vec::new()); entries.len()],
             };
             for (&entry, cells) in entries.iter().zip(&cells) {
-                let (is_matched, touched_ms) = (side.matches(entry) > 0, side.touched_ms(entry));
+                let is_matched = side.matches(entry) > 0;
+                let touched_ms = side.touched_ms(entry);
                 let standing = match renewed_ms {
                     _ if !is_matched => Standing::Unmatched,
                     Some(renewed_ms) if touched_ms < renewed_ms => Standing::Aging,

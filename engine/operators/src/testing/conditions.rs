@@ -41,7 +41,7 @@ impl Row {
         }
     }
 
-    /// As an operator's output is shown.
+    /// The row in the form of an operator's output.
     pub fn text(&self) -> String {
         let (minutes, seconds) = (self.ts / 60, self.ts % 60);
         let b = cell(self.b.map(|b| format!("{b:?}")));
@@ -59,11 +59,10 @@ pub fn any_row(seconds: i64) -> impl Strategy<Value = Row> {
 }
 
 pub fn side() -> SchemaRef {
-    let (number, float) = (DataType::Int64, DataType::Float64);
     schema(&[
-        ("k", number.clone()),
-        ("a", number),
-        ("b", float),
+        ("k", DataType::Int64),
+        ("a", DataType::Int64),
+        ("b", DataType::Float64),
         ("ts", TIME),
     ])
 }

@@ -317,7 +317,8 @@ fn by_version(
         .filter(|key| !key.is_empty())
         .ok_or_else(|| {
             SqlError::new("the versioned table of a temporal join requires a primary key").hint(
-                "declare a PRIMARY KEY, or deduplicate with ROW_NUMBER() OVER (PARTITION BY key \
+                "declare a PRIMARY KEY and keep all its columns in any view or subquery, \
+                 or deduplicate with ROW_NUMBER() OVER (PARTITION BY key \
                  ORDER BY time DESC) = 1",
             )
         })?;
@@ -368,7 +369,8 @@ fn by_current_row(
             "the table of a processing-time temporal join requires a primary key, unless its connector supports lookups",
         )
         .hint(
-            "declare a PRIMARY KEY, or deduplicate in a view with ROW_NUMBER() OVER (PARTITION BY key \
+            "declare a PRIMARY KEY and keep all its columns in any view or subquery, \
+                 or deduplicate in a view with ROW_NUMBER() OVER (PARTITION BY key \
              ORDER BY time DESC) = 1",
         ));
     }

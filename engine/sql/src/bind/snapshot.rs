@@ -102,10 +102,13 @@ impl Binder<'_> {
     /// The current rows of a table from [`Self::snapshot`], in a streaming query.
     pub(super) fn current_rows(&mut self, rel: RelRef, scope: &Scope) -> Result<AsOf> {
         if upsert_keys(&rel).iter().all(|key| key.is_empty()) {
-            return Err(SqlError::refusing("the table of LATERAL SNAPSHOT requires a primary key").hint(
-                "declare a PRIMARY KEY, or deduplicate in a view with ROW_NUMBER() OVER (PARTITION BY key \
+            return Err(
+                SqlError::refusing("the table of LATERAL SNAPSHOT requires a primary key").hint(
+                    "declare a PRIMARY KEY and keep all its columns in any view or subquery, \
+                 or deduplicate in a view with ROW_NUMBER() OVER (PARTITION BY key \
                  ORDER BY time DESC) = 1",
-            ));
+                ),
+            );
         }
         let name = scope
             .columns

@@ -53,7 +53,8 @@ impl<'a> Inputs<'a> {
             }
         }
         let column = &self.right.columns[missing.unwrap_or_default()];
-        let (name, own) = (&column.name, &column.field.logical_type);
+        let name = &column.name;
+        let own = &column.field.logical_type;
         Err(SqlError::new(format!(
             "the ON clause of a temporal join must determine the full primary key: no equality \
              condition on '{name}' selects one of its values"
@@ -92,7 +93,8 @@ impl<'a> Inputs<'a> {
 
     fn can_look_up(&self, scan: &Scan, sides: &Sides) -> Result<bool> {
         let keys = Vec::from_iter(sides.keys.iter().filter_map(|key| stored_column(scan, key)));
-        let (connector, options) = (table::connector(&scan.table)?, &scan.table.options);
+        let connector = table::connector(&scan.table)?;
+        let options = &scan.table.options;
         let schema = table::read_schema(&scan.read);
         let connectors = self.context.connectors();
         Ok(connectors

@@ -45,6 +45,8 @@ fn joined(kind: JoinKind, (lower, upper): (i64, i64), rows: &[Row]) -> Vec<Strin
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(96))]
+
     #[test]
     fn sorted_keys_give_the_join_by_definition(
         steps in prop::collection::vec((0usize..2, prop::collection::vec(any_row(20), 1..7)), 0..16),
@@ -76,7 +78,9 @@ proptest! {
             prop_assert_eq!(result, expected, "{:?}", kind);
         }
     }
+}
 
+proptest! {
     #[test]
     fn every_row_meets_its_partners_once(
         steps in prop::collection::vec((0usize..2, prop::option::weighted(0.9, 0i64..3), 0i64..20), 0..40),

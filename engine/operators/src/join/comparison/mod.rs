@@ -48,7 +48,7 @@ pub struct Comparison {
     inputs: [Input; 2],
 }
 
-/// What the operands of an input read.
+/// The columns that the operands of an input read.
 struct Input {
     /// Its columns among those of a pair.
     range: Range<usize>,
@@ -58,7 +58,7 @@ struct Input {
 }
 
 struct Column {
-    /// By input, as the evaluator compares them, which can be in a wider type.
+    /// The operand of each input as the evaluator compares it, which can be in a wider type.
     operands: [Arc<dyn PhysicalExpr>; 2],
     /// NaN is the greatest value, as in a comparison with a DECIMAL.
     orders_nan: bool,

@@ -101,7 +101,8 @@ fn a_null_that_comes_and_goes_costs_only_the_change_of_the_result() {
         let all = Vec::from_iter((0..rows).map(row));
         push(&mut harness, 0, "+I", &all);
         push(&mut harness, 1, "+I", &all[1..=rows as usize / 2]);
-        let (null, frequent) = ([Row::of(None)], [row(rows / 2)]);
+        let null = [Row::of(None)];
+        let frequent = [row(rows / 2)];
         for _ in 0..rows / 10 {
             assert_eq!(push(&mut harness, 1, "+I", &null), 1);
             assert_eq!(push(&mut harness, 1, "-D", &frequent), 0);

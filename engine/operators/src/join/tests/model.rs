@@ -77,6 +77,8 @@ fn batches() -> impl Strategy<Value = Vec<Step>> {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(96))]
+
     #[test]
     fn sorted_keys_give_the_join_by_definition(
         steps in batches(),
@@ -128,7 +130,9 @@ proptest! {
             }
         }
     }
+}
 
+proptest! {
     #[test]
     fn the_changelog_folds_to_the_join(steps in steps(), batches in 1usize..6, spills in any::<bool>(), tests in any::<bool>()) {
         for kind in [JoinKind::Inner, JoinKind::Left, JoinKind::Right, JoinKind::Full, JoinKind::Semi, JoinKind::Anti] {

@@ -29,14 +29,14 @@ pub type Sortable = Box<[u8]>;
 pub type Place = (Sortable, i64, u32);
 pub type Places = RangeInclusive<Place>;
 
-/// What a further partner means to an entry.
+/// The effect of a further partner on an entry.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Standing {
-    /// It is the first.
+    /// It is the entry's first partner.
     Unmatched,
     /// It renews the entry's TTL.
     Aging,
-    /// Nothing.
+    /// It has no effect.
     Settled,
 }
 
@@ -102,7 +102,8 @@ impl View {
         entry: u32,
         standing: Standing,
     ) -> usize {
-        let (mut value, mut nulls) = (Vec::new(), 0);
+        let mut value = Vec::new();
+        let mut nulls = 0;
         for (column, cell) in cells.iter().enumerate() {
             if self.columns & (1 << column) != 0 {
                 value.extend_from_slice(cell);
@@ -220,7 +221,9 @@ impl Side {
         };
         let places = &found.places[standing as usize];
         let mut places = places.range::<Place, _>(range.start()..=range.end());
-        let (mut gone, mut reads, mut goes_on) = (Vec::new(), 0, true);
+        let mut gone = Vec::new();
+        let mut reads = 0;
+        let mut goes_on = true;
         while goes_on
             && let Some(place) = if is_rising {
                 places.next()

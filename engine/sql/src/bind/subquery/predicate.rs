@@ -200,7 +200,7 @@ fn may_avoid_counts(context: &PlanContext<'_>) -> bool {
     context.options.batch_plan == BatchPlan::Final
 }
 
-/// The same, for a caller that then gives its subquery other operators.
+/// Answers as [`may_avoid_counts`] does, and records that the caller's subquery gets other operators.
 fn avoids_counts(context: &PlanContext<'_>) -> bool {
     let avoids = may_avoid_counts(context);
     context.has_uncounted_subquery.set(avoids);

@@ -107,7 +107,7 @@ fn flag(name: &str) -> Column {
     column(name, LogicalField::not_null(LogicalType::Boolean))
 }
 
-/// Of relations with the same types, of which there is at least one.
+/// The UNION ALL of one or more relations with the same types.
 fn union(mut inputs: Vec<RelRef>) -> RelRef {
     if inputs.len() == 1 {
         return inputs.remove(0);
