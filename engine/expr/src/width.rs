@@ -52,7 +52,7 @@ impl Width {
         }
     }
 
-    /// The same column in this width.
+    /// Gives a column this width.
     pub fn field(self, field: &Field) -> Field {
         let Some(declared) = declared_type(field).filter(|it| has_room(&it.to_arrow())) else {
             return field.clone();

@@ -10,6 +10,7 @@ pub(crate) mod computed;
 pub(crate) mod constant;
 pub(crate) mod determinism;
 pub(crate) mod error;
+pub(crate) mod exceeding;
 pub(crate) mod expr;
 pub(crate) mod failure;
 pub(crate) mod final_rows;
@@ -141,6 +142,7 @@ impl Rel {
     /// A relation that is updating if the operation makes it so. A scan or a window aggregate is taken to insert only.
     pub fn new(op: RelOp, mut columns: Vec<Column>, window: Option<WindowColumns>) -> RelRef {
         op.pass_own_scales(&mut columns);
+        exceeding::note(&op, &mut columns);
         Arc::new(Self {
             updating: is_updating(&op, false),
             op,

@@ -277,6 +277,9 @@ pub(super) fn function(
             messages.past = Past::Null;
             return messages;
         }
+        // It only decides where a number that exceeds its type fails.
+        (SIZED, [number, ..]) if data_type.as_ref().is_some_and(is_exact) => return number.clone(),
+        (KNOWN_AS, [known, value]) if known.exact() == value.exact() => return known.clone(),
         (KNOWN_AS, [known, value]) if let Some(op) = chosen(known, value) => {
             return wrapped(op, vec![known.clone()], data_type);
         }

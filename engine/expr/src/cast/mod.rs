@@ -87,7 +87,7 @@ pub(crate) struct Casting {
 }
 
 /// Follows an explicit cast that relies on its operand's declared length, which no source enforces, and cuts or pads the result.
-/// It is left out of an expression's text.
+/// After the cast of a number that can exceed its type, it makes the result fit. It is left out of an expression's text.
 pub const SIZED: &str = "__sized";
 
 /// The functions that stand for implicit casts where CAST would cut. They are all written as CAST.

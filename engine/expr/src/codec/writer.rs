@@ -26,7 +26,7 @@ pub struct Writer {
 }
 
 impl Writer {
-    /// For nodes that refer to these types.
+    /// Starts with the types of an expression whose nodes are pushed unchanged.
     pub(super) fn with_types(types: &Fields) -> Self {
         Self {
             nodes: Vec::new(),

@@ -5,6 +5,7 @@
 //! size is written as a cast.
 
 mod digits;
+mod exceeding;
 mod node;
 mod outline;
 #[cfg(test)]
@@ -31,6 +32,7 @@ use outline::Outline;
 use types::{Arithmetic, arithmetic_result, comparison_type, is_exact, is_text, order_type};
 
 pub use digits::{OWN_SCALE_KEY, own_scale};
+pub use exceeding::{EXCEEDS_KEY, may_exceed};
 pub use node::case;
 pub use outline::field_of;
 pub use time_texts::reads_time_text;

@@ -7,6 +7,7 @@ use datafusion_expr::expr::{Between, Case, InList, Like, ScalarFunction};
 use datafusion_expr::{Expr, Operator, lit};
 use weir_dataflow::types::{LogicalField, LogicalType};
 
+use super::exceeding::may_exceed_in;
 use super::types::{
     STRING, check_order, common_type, comparison_type, is_exact, is_integer, is_numeric,
     is_temporal, is_text,
@@ -69,6 +70,12 @@ impl Coercer {
         }
         let from = type_of(&expr, schema)?.logical_type;
         let is_literal = matches!(expr, Expr::Literal(..));
+        let is_explicit = ![IMPLICIT, PLAIN].contains(&field.name().as_str());
+        let bounds =
+            is_explicit && is_exact(&from) && is_exact(&target) && may_exceed_in(&expr, schema);
+        if bounds && function == "__try_cast" {
+            return self.own_cast(function, expr, &from, &target);
+        }
         let cast = if from == target && !is_literal {
             expr
         } else if from == target || (function != "__try_cast" && is_plain_widening(&from, &target))
@@ -78,8 +85,8 @@ impl Coercer {
         } else {
             self.own_cast(function, expr, &from, &target)?
         };
-        let is_explicit = ![IMPLICIT, PLAIN].contains(&field.name().as_str());
-        if is_literal || !is_explicit || self.legacy_cast || !trusts_length(&from, &target) {
+        let is_unchecked = bounds || trusts_length(&from, &target);
+        if is_literal || !is_explicit || self.legacy_cast || !is_unchecked {
             return Ok(cast);
         }
         let name = lit(target.to_string());

@@ -20,7 +20,7 @@ use crate::error::ExprError;
 use crate::functions::{Function, NEGATE, Overflow, overflows};
 use crate::width::{Width, digits, has_room, resized};
 
-/// What a function does with wide numbers.
+/// Says how a function treats wide numbers.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Role {
     /// Computes a number from so many leading operands.
@@ -165,7 +165,7 @@ fn bound(number: &Expr, declared: u8) -> (usize, Failure) {
     )
 }
 
-/// The same number in another type. `from` are the digits of its own.
+/// Gives a number another type. `from` are the digits of its own.
 pub(super) fn resize(number: Expr, from: u8, to: DataType) -> Expr {
     match number.downcast_ref::<Node>() {
         Some(inner) if matches!(inner.kind, Kind::Resize(_)) => {

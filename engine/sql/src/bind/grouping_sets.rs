@@ -17,7 +17,7 @@ use crate::error::{Result, SqlError};
 use crate::parse::group_by;
 use crate::rel::expr::{column, literal_expr};
 use crate::rel::inputs::input_ref;
-use crate::rel::{Column, Rel, RelOp, RelRef, expr_schema};
+use crate::rel::{Column, Rel, RelOp, RelRef, exceeding, expr_schema};
 
 /// CUBE of more columns has too many sets.
 const SETS_MAX: usize = 64;
@@ -167,6 +167,8 @@ pub(super) fn expand(
         projection.push(number_of(number));
         inputs.push(Rel::calc(input.clone(), None, projection, columns.clone()));
     }
+    let op = RelOp::Union { inputs };
+    exceeding::note(&op, &mut columns);
     let place = |key: usize| some.iter().position(|other| *other == key);
     Ok(Expanded {
         keys: (0..keys.len())
@@ -177,7 +179,7 @@ pub(super) fn expand(
             columns,
             window: input.window,
             updating: input.updating,
-            op: RelOp::Union { inputs },
+            op,
         }),
     })
 }

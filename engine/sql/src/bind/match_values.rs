@@ -18,6 +18,7 @@ use super::scope::Scope;
 use crate::context::PlanContext;
 use crate::error::{Result, SqlError};
 use crate::parse::syntax::{self, text};
+use crate::rel::exceeding::{self, Exceeds};
 use crate::rel::expr::column;
 use crate::rel::{self, Column, Label, MatchValue, Projection, RelRef};
 use crate::visit;
@@ -446,6 +447,7 @@ pub(super) fn resolve(
             .time
             .filter(|_| is_time && asked.pick == Pick::Last);
         value_column.label = Label(Some(asked.text(&variables)));
+        value_column.exceeds = Exceeds(exceeding::grows(asked.function));
         value_columns.push(value_column);
         values.push(MatchValue {
             variable: asked.variable,

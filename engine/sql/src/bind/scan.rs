@@ -17,6 +17,7 @@ use crate::catalog::{ColumnKind, Table, iceberg};
 use crate::context::PlanContext;
 use crate::error::{Result, SqlError};
 use crate::rel::computed::{Deferred, inputs_of};
+use crate::rel::exceeding;
 use crate::rel::expr::column;
 use crate::rel::inputs::input_ref;
 use crate::rel::table::{
@@ -130,7 +131,7 @@ fn scan(context: &PlanContext<'_>, table: &Table, jar: Option<Jar>) -> Result<Re
     } else {
         Deferred::take(&mut columns, &mut projection, watermark.as_mut())
     };
-    let scan = Rel {
+    let mut scan = Rel {
         op: RelOp::Scan(Scan {
             watermark,
             bounded: description.bounded,
@@ -142,6 +143,7 @@ fn scan(context: &PlanContext<'_>, table: &Table, jar: Option<Jar>) -> Result<Re
         window: None,
         updating: description.emits_updates || description.emits_upserts,
     };
+    exceeding::note(&scan.op, &mut scan.columns);
     let rel = match changes {
         Some(changes) => changelog_normalize::over(table, scan, changes)?,
         None => Arc::new(scan),

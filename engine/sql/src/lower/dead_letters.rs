@@ -127,24 +127,23 @@ fn is_missed_by_join(node: &Node, nodes: &[Node]) -> bool {
             spec.aggregates.iter().any(can_overflow)
         }
         // It narrows the results in place of their aggregation.
-        Kind::Calc(_) => has_aggregates(node, nodes) && reads_wide_numbers(node, nodes),
+        Kind::Calc(_) => aggregation_of(node, nodes).is_some_and(has_wide_numbers),
         _ => false,
     };
     overflows && reaches_padding(node, nodes)
 }
 
-fn reads_wide_numbers(node: &Node, nodes: &[Node]) -> bool {
-    let inputs = node.inputs.iter();
-    let mut schemas = inputs.flat_map(|input| nodes[input.from].decoded_schema());
-    schemas.any(|schema| (schema.fields().iter()).any(|field| declared_if_wide(field).is_some()))
+fn has_wide_numbers(node: &Node) -> bool {
+    let schema = node.decoded_schema();
+    schema.is_ok_and(|schema| (schema.fields().iter()).any(|it| declared_if_wide(it).is_some()))
 }
 
-/// Whether the rows are the results of groups. A join takes a missing one for a group without rows.
-pub(super) fn has_aggregates<'a>(mut node: &'a Node, nodes: &'a [Node]) -> bool {
+/// The aggregation whose results the rows are. A join takes a missing one for a group without rows.
+pub(super) fn aggregation_of<'a>(mut node: &'a Node, nodes: &'a [Node]) -> Option<&'a Node> {
     while let (Kind::Calc(_), [input]) = (&node.kind, &node.inputs[..]) {
         node = &nodes[input.from];
     }
-    node.aggregation().is_some()
+    node.aggregation().map(|_| node)
 }
 
 /// Whether a join would show that a row of this node is missing.

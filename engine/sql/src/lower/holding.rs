@@ -5,7 +5,7 @@ use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
 
 use super::Lowering;
-use super::dead_letters::{has_aggregates, reaches_padding};
+use super::dead_letters::{aggregation_of, reaches_padding};
 use super::identity::meaning;
 use crate::rel::operator::{Node, NodeId};
 
@@ -90,7 +90,7 @@ fn holding(id: NodeId, nodes: &[Node], reads_upserts: bool) -> Option<v1::Holdin
     }
     can_hold.then(|| v1::Holding {
         upsert_key,
-        needs_every_row: has_aggregates(node, nodes) && reaches_padding(node, nodes),
+        needs_every_row: aggregation_of(node, nodes).is_some() && reaches_padding(node, nodes),
     })
 }
 

@@ -24,7 +24,7 @@ use super::identity::meaning;
 use crate::error::{Result, SqlError};
 use crate::rel::operator::{Node, NodeId};
 
-/// The same operators with wide columns, and with a Calc wherever a consumer needs other widths than its input has.
+/// Gives the operators wide columns, and adds a Calc wherever a consumer needs other widths than its input has.
 pub(super) fn settle(nodes: Vec<Node>) -> Result<Vec<Node>> {
     let wanted = wanted_widths(&nodes)?;
     let mut settled = Vec::with_capacity(nodes.len());
@@ -57,7 +57,7 @@ fn fields_of(schema: &Schema) -> Vec<Field> {
     Vec::from_iter(schema.fields().iter().map(|field| Field::clone(field)))
 }
 
-/// For each column of each node, the most that one of its consumers has a use for.
+/// Finds for each column of each node the most that one of its consumers has a use for.
 fn wanted_widths(nodes: &[Node]) -> Result<Vec<Vec<Width>>> {
     let declared = |node: &Node| Ok(vec![Width::Declared; fields(&node.schema)?.len()]);
     let mut wanted = nodes.iter().map(declared).collect::<Result<Vec<_>>>()?;
@@ -232,7 +232,7 @@ fn widen_output(
     Ok(())
 }
 
-/// For an output that begins with these columns.
+/// Gives the first columns of an output the widths of these.
 fn pass_on<'a>(columns: impl IntoIterator<Item = &'a Field>, output: &mut [Field]) {
     for (field, given) in output.iter_mut().zip(columns) {
         *field = Width::of(given).field(field);

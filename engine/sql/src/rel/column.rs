@@ -8,8 +8,9 @@ use datafusion_common::DFSchema;
 use datafusion_expr::Expr;
 use weir_dataflow::agg::SQUARED_DISTANCES;
 use weir_dataflow::types::{LogicalField, LogicalType};
-use weir_expr::coerce::{OWN_SCALE_KEY, own_scale};
+use weir_expr::coerce::{EXCEEDS_KEY, OWN_SCALE_KEY, own_scale};
 
+use super::exceeding::Exceeds;
 use crate::budget;
 use crate::error::{Result, SqlError};
 
@@ -21,6 +22,7 @@ pub(crate) struct Column {
     pub time: Option<TimeAttribute>,
     pub label: Label,
     pub own_scale: OwnScale,
+    pub exceeds: Exceeds,
 }
 
 impl Column {
@@ -97,11 +99,15 @@ pub(crate) fn expr_schema(columns: &[Column]) -> Result<DFSchema> {
         .iter()
         .enumerate()
         .map(|(index, column)| {
-            let field = column.field.to_field(&format!("#{index}"));
-            match column.own_scale.0 {
-                Some(scale) => field.with_metadata([(OWN_SCALE_KEY.to_owned(), scale.to_string())]),
-                None => field,
+            let mut field = column.field.to_field(&format!("#{index}"));
+            if let Some(scale) = column.own_scale.0 {
+                let metadata = field.metadata_mut();
+                metadata.insert(OWN_SCALE_KEY, scale.to_string());
             }
+            if column.exceeds.0 {
+                field.metadata_mut().insert(EXCEEDS_KEY, "");
+            }
+            field
         })
         .collect();
     DFSchema::try_from(Schema::new(fields)).map_err(SqlError::of)

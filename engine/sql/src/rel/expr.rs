@@ -81,6 +81,7 @@ pub(crate) fn column(name: &str, field: LogicalField) -> Column {
         time: None,
         label: super::Label::default(),
         own_scale: super::column::OwnScale::default(),
+        exceeds: super::exceeding::Exceeds::default(),
     }
 }
 

@@ -91,6 +91,11 @@ fn must_stay_a_call(node: &Expr) -> bool {
 /// The error of constant arithmetic that overflows in a folded expression, unless a CASE or a constant condition can skip it, or
 /// a comparison or a cast takes its wide result.
 pub(crate) fn constant_overflow(expr: &Expr) -> Option<ExprError> {
+    // The optimizer can have put constants in place of columns, and the arithmetic around them may bring a wide result back in range.
+    first_overflow(expr).and_then(|_| first_overflow(&fold(expr.clone(), &DFSchema::empty())))
+}
+
+fn first_overflow(expr: &Expr) -> Option<ExprError> {
     let is_constant = |operand: &Expr| match operand {
         Expr::Cast(cast) => matches!(*cast.expr, Expr::Literal(..)),
         other => matches!(other, Expr::Literal(..)),

@@ -205,6 +205,13 @@ fn without_annotation(expr: &Expr) -> &Expr {
         Expr::ScalarFunction(call) if is_annotation(call.name()) => {
             call.args.first().map_or(expr, without_annotation)
         }
+        // Earlier releases left out a cast to the operand's own type.
+        Expr::ScalarFunction(call)
+            if let ("__try_cast", [value, from, to, ..]) = (call.name(), call.args.as_slice())
+                && from == to =>
+        {
+            without_annotation(value)
+        }
         other => other,
     }
 }
