@@ -68,9 +68,11 @@ class WidthQueries(Draws):
 
     def taken(self, value: Node, kind: str) -> Node:
         """Passes a value of that type to a consumer. Only the result must fit its type."""
+        target = self.pick(*BITS)
         return self.pick(
             exact.cast(value, "BIGINT"),
-            exact.cast(value, self.pick(*BITS)),
+            exact.cast(value, target),
+            exact.cast(self.pick(exact.cast(value, target), sql("TRY_CAST(", value, f" AS {target})")), "BIGINT"),
             exact.cast_to_decimal(value, 30),
             sql("CAST(", value, " AS DOUBLE)"),
             sql("(", self.compared(value, 0, 100, 3600, 5000000000, "x.k"), ")"),
