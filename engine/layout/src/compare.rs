@@ -96,13 +96,12 @@ pub fn changes(
     let (old, dropped): (Vec<Table>, Vec<Table>) = old.into_iter().partition(is_left);
     let columns = |tables: &[Table]| {
         let fields = tables.iter().flat_map(|table| table.schema.fields());
-        // Values for the engine alone have names that no column has.
-        let named = fields.filter(|field| !field.name().starts_with('$'));
+        let named = fields.filter(|field| !is_internal(field.name()));
         named
             .map(|field| (field.name().clone(), sql_type(field)))
             .collect::<BTreeMap<String, String>>()
     };
-    let dropped = dropped.iter();
+    let dropped = dropped.iter().filter(|table| !is_internal(&table.name));
     let mut changes: Vec<String> = dropped.map(|table| dropping(&table.name)).collect();
     let (old, new) = (columns(&old), columns(&new));
     for (name, was) in &old {
@@ -117,9 +116,14 @@ pub fn changes(
     let added = new.keys().filter(|name| !old.contains_key(*name));
     changes.extend(added.map(|name| format!("'{}' is new, and {start}", shown(name))));
     match changes.is_empty() {
-        true => "its entries are written in another order".to_owned(),
+        true => "its entries are written in another form".to_owned(),
         false => changes.join(", "),
     }
+}
+
+/// Values for the engine alone have names that no column has, and so does the accumulator of a subquery's failures.
+fn is_internal(name: &str) -> bool {
+    name.starts_with('$') || name.contains("($failure)")
 }
 
 fn is_aggregation(operator: &v1::OperatorDescription) -> bool {

@@ -151,6 +151,23 @@ fn widening_the_stored_numbers_of_an_unchanged_script_is_exact() {
 }
 
 #[test]
+fn guarding_the_expressions_of_an_unchanged_script_is_exact() {
+    for directory in entries(&data().join("release-0.4.0/sql/guards")) {
+        let new = plan(&read(&directory.join("job.sql"))).unwrap();
+        let stored = manifest(&directory.join("savepoint/_metadata"));
+        let edit = weir_edits::judge(&new, stored, false, CONNECTORS).unwrap();
+        let verdict = edit.verdict.unwrap();
+        let shown = format!("{verdict:?}");
+        assert!(!shown.contains("$failure"), "{directory:?}: {shown}");
+        // That join stores a new column, which only its check reads.
+        if !directory.ends_with("unstored_column") {
+            let exact = v1::edit_verdict::Kind::Exact;
+            assert_eq!(verdict.kind(), exact, "{directory:?}: {shown}");
+        }
+    }
+}
+
+#[test]
 fn every_plan_is_upgraded_and_every_savepoint_fits_its_plan_and_its_script() {
     let (mut compared, mut failures) = (0, Vec::new());
     for directory in sql_fixtures() {
