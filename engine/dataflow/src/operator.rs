@@ -103,10 +103,15 @@ pub trait Operator: Send {
     /// no update is split across it.
     fn expect_barrier(&mut self, _is_aligned: bool) {}
 
+    /// Emits the rows that the operator buffers only for throughput. An [audit](weir_proto::v1::Audit) calls it instead of [`Self::snapshot`].
+    fn flush(&mut self, _: &mut Context<'_>) -> Result<()> {
+        Ok(())
+    }
+
     /// Takes a snapshot, and returns the state that belongs to no key.
     ///
     /// The barrier waits for this call, so its duration must not depend on the size of the state: changes to keyed state are only
-    /// frozen here, and [written later](Stateful::write_frozen). An operator that buffers rows only for throughput emits them now.
+    /// frozen here, and [written later](Stateful::write_frozen). It emits exactly what [`Self::flush`] does.
     /// Before a handover, operators with keyed state also receive this call without a barrier, many times a second.
     fn snapshot(&mut self, _: CheckpointId, _: &mut Context<'_>) -> Result<SnapshotPart> {
         Ok(SnapshotPart::default())

@@ -333,6 +333,11 @@ impl Harness {
         self.run_to_end(|operator, context| operator.tick(context))
     }
 
+    /// Calls [`Operator::flush`], as an audit does.
+    pub fn flush(&mut self) -> Result<()> {
+        self.run_to_end(|operator, context| operator.flush(context))
+    }
+
     /// See [`Operator::table_loaded`].
     pub fn table_loaded(&mut self) -> Result<()> {
         self.run(|operator, context| operator.table_loaded(context))?;

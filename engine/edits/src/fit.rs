@@ -3,6 +3,7 @@
 mod earlier;
 mod edit;
 mod handover;
+mod held;
 mod parts;
 mod refusals;
 #[cfg(test)]
@@ -112,7 +113,11 @@ fn assign_state(
     refuse_batch_plan(graph, &manifest, &matching, &wanted)?;
     matching.refuse_changed_functions(&manifest)?;
     let abandoned = abandoned_output(graph, &manifest, &matching, connectors);
+    let outdated = held::outdated(graph, &manifest, &matching, connectors)
+        .map_err(|error| error.to_string())?;
+    let excludes_backfill = involves_hosted_operators(graph, &manifest);
     if !allow_non_restored_state {
+        held::refuse(&outdated, !excludes_backfill)?;
         refuse_abandoned_output(&abandoned)?;
         refuse_lost_state(graph, &manifest, &matching)
             .map_err(|refusal| add_normalization(refusal, graph, &matching))
@@ -122,8 +127,8 @@ fn assign_state(
         .iter()
         .map(|table| format!("the uncommitted output of table '{table}' is lost"));
     matching.limitations.splice(..0, losses);
+    held::forget(outdated, &mut manifest, &mut matching);
     refuse_edited_in_flight(&manifest, &matching)?;
-    let excludes_backfill = involves_hosted_operators(graph, &manifest);
     let edit = Edit::of(&matching, &manifest, excludes_backfill);
     rename_operators(&mut manifest, &matching);
     forget_plan(&mut manifest, &wanted);

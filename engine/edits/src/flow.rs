@@ -144,7 +144,21 @@ impl<'a> Flow<'a> {
     }
 
     /// Visits the stages level by level. What `visit` changes of a stage applies to the columns that it emits.
-    pub fn walk(&self, mut visit: impl FnMut(&mut [Stage<'a>]) -> Result<()>) -> Result<()> {
+    pub fn walk(&self, visit: impl FnMut(&mut [Stage<'a>]) -> Result<()>) -> Result<()> {
+        self.outputs(visit).map(drop)
+    }
+
+    /// Describes every operator as if it were a stage, in the order of their positions.
+    pub fn operators_as_stages(&self) -> Result<Vec<Stage<'a>>> {
+        let outputs = self.outputs(|_| Ok(()))?;
+        let stages = self.indexes().map(|index| self.stage(index, &outputs));
+        stages.collect()
+    }
+
+    fn outputs(
+        &self,
+        mut visit: impl FnMut(&mut [Stage<'a>]) -> Result<()>,
+    ) -> Result<BTreeMap<usize, Stream>> {
         let mut levels: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
         for (index, node) in self.nodes.iter().enumerate() {
             levels.entry(node.level).or_default().push(index);
@@ -169,7 +183,7 @@ impl<'a> Flow<'a> {
                 outputs.insert(index, passed(index, node, input)?);
             }
         }
-        Ok(())
+        Ok(outputs)
     }
 
     fn stage(&self, index: usize, outputs: &BTreeMap<usize, Stream>) -> Result<Stage<'a>> {

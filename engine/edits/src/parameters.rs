@@ -24,6 +24,7 @@ use crate::flow::Flow;
 use crate::functions::held;
 use crate::stage::Stage;
 pub use fields::field_impact;
+pub(crate) use reflection::computation;
 use reflection::record_fields;
 pub(crate) use tables::{REQUIRED_COLUMNS, is_text_format};
 pub(crate) use values::{Parameter, Parameters};

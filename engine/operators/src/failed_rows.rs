@@ -195,10 +195,19 @@ impl FailedRows {
         pairs: &RecordBatch,
         change: impl Fn(usize) -> Change,
     ) -> Result<BooleanArray> {
-        let tolerates = self.held.is_some() || self.diverts_errors();
-        let (mask, failures) = self.test_if(tolerates, condition, pairs)?;
+        let (mask, failures) = self.try_changes(condition, pairs)?;
         self.set_aside(pairs, &failures, change)?;
         Ok(mask)
+    }
+
+    /// Tests pairs as [`Self::test_changes`] does, but the caller [sets the failures aside](Self::set_aside).
+    pub fn try_changes(
+        &self,
+        condition: &dyn PhysicalExpr,
+        pairs: &RecordBatch,
+    ) -> Result<(BooleanArray, Vec<(usize, ExprError)>)> {
+        let tolerates = self.held.is_some() || self.diverts_errors();
+        self.test_if(tolerates, condition, pairs)
     }
 
     fn test_if(

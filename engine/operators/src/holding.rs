@@ -9,12 +9,12 @@ use weir_dataflow::{Batch, Error, Result, RowKind};
 
 use crate::input::indexes;
 
-/// What a failing row does to the input.
+/// A failing row adds or retracts some copies of itself.
 #[derive(Clone, Copy)]
 pub struct Change {
     pub kind: RowKind,
     pub copies: u64,
-    /// See [`Identity::ProvisionalRow`].
+    /// The row [waits for the match of a subquery](Identity::ProvisionalRow).
     pub is_provisional: bool,
 }
 
@@ -33,7 +33,7 @@ pub struct Failing<'a> {
     pub rows: &'a RecordBatch,
     /// Indexes of `rows` in ascending order, and their errors.
     pub errors: Vec<(usize, String)>,
-    /// They violate a constraint of a sink.
+    /// The rows violate a constraint of a sink.
     pub is_rejected: bool,
 }
 
@@ -64,7 +64,7 @@ impl<'a> Failing<'a> {
         }
     }
 
-    /// For an input whose retractions repeat their rows, and therefore fail as those did.
+    /// Holds or cancels each failing row. The input's retractions must repeat their rows, so that they fail as those did.
     ///
     /// # Errors
     /// If a retraction fails although its row has not. That row may have been emitted, and would stay in the result.
@@ -91,7 +91,7 @@ impl<'a> Failing<'a> {
         Ok(())
     }
 
-    /// For an input without `-U` rows. `batch` has `rows`, and each of them replaces the held row of its key.
+    /// Holds the failing rows of an input without `-U` rows. `batch` has `rows`, and each of them replaces the held row of its key.
     ///
     /// Returns the failing rows whose keys must be deleted downstream. The previous row of a failing update can otherwise stay, because
     /// either the key changes again, or the job fails.

@@ -1,4 +1,4 @@
-//! What the runtime does with an operator's held rows. Each function does nothing for an operator that holds none.
+//! The runtime restores, stores and decides an operator's held rows with these functions. Each function does nothing for an operator that holds none.
 
 use bytes::Bytes;
 use prost::Message as _;
@@ -12,7 +12,7 @@ use crate::error::{Error, Result};
 use crate::operator::{OpenContext, OperatorInfo, OperatorStates};
 use crate::row_problems::{Occurrence, ProblemKind, Record, Reporter};
 
-/// Has one [`v1::HeldRows`] for each subtask that holds rows.
+/// This list has one [`v1::HeldRows`] for each subtask that holds rows.
 pub const HELD_LIST: &str = "held";
 /// Release 0.4.0 stored only the number of provisional rows.
 const COUNT_LIST: &str = "withheld";
@@ -30,7 +30,7 @@ pub enum Agreement {
     End,
 }
 
-/// Must precede the operator's first row.
+/// Restores the held rows. The call must precede the operator's first row.
 ///
 /// # Errors
 /// If the rows are damaged, or the operator no longer holds any.
@@ -104,7 +104,7 @@ pub fn snapshot(info: &OperatorInfo) -> Result<OperatorStates> {
 /// Turns the rows that are still there into dead letters.
 ///
 /// # Errors
-/// That of such a row, if the dead-letter table does not apply.
+/// If there is such a row, and the dead-letter table does not apply.
 pub fn decide(info: &OperatorInfo, agreement: Agreement) -> Result<()> {
     let Some(held) = info.row_problems.held() else {
         return Ok(());
@@ -169,7 +169,7 @@ fn report(info: &OperatorInfo, bag: &Bag) {
 /// Takes part in an [audit](v1::Audit), and returns the list for its acknowledgement.
 ///
 /// # Errors
-/// As for [`decide`].
+/// If [`decide`] fails, or a finding is damaged.
 pub fn audit(
     info: &OperatorInfo,
     findings: &[Bytes],

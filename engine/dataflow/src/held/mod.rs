@@ -19,7 +19,7 @@ use self::rows::{Rows, UNNAMED};
 use crate::memory::{MemoryLease, MemoryPool};
 use crate::row_problems::Record;
 
-/// Without a dead-letter table, one error is all that is ever shown, so further rows are stored with fewer details.
+/// A job without a dead-letter table shows only one error, so further rows are stored with fewer details.
 const DETAILED_ROWS: usize = 1024;
 
 /// The encoded columns by which a row's next change finds it.
@@ -27,7 +27,7 @@ const DETAILED_ROWS: usize = 1024;
 pub enum Identity<'a> {
     /// All columns. Equal rows are counted.
     Row(&'a [u8]),
-    /// The same, for a row that waits for the match of a subquery. See [`v1::Calc::provisional`].
+    /// All columns identify a row that [waits for the match of a subquery](v1::Calc::provisional).
     ProvisionalRow(&'a [u8]),
     /// The columns of a key, which has at most one row.
     Key(&'a [u8]),
@@ -44,7 +44,7 @@ impl Identity<'_> {
     }
 }
 
-/// What is reported if a row stays.
+/// These details are reported if a row stays.
 pub struct Failure<'a> {
     /// The batch of the row.
     pub rows: &'a RecordBatch,
@@ -54,7 +54,7 @@ pub struct Failure<'a> {
     pub is_rejected: bool,
 }
 
-/// What all handles of one operator share.
+/// All handles of one operator share this store.
 #[derive(Default)]
 pub(crate) struct Store {
     rows: Rows,
@@ -111,7 +111,7 @@ impl HeldRows {
         })
     }
 
-    /// Otherwise only [provisional](Identity::ProvisionalRow) rows may be held.
+    /// Whether rows other than [provisional](Identity::ProvisionalRow) ones may be held.
     pub fn takes_any_row(&self) -> bool {
         self.holding.is_some()
     }

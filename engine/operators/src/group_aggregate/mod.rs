@@ -11,7 +11,7 @@ use arrow::compute::interleave;
 use arrow::datatypes::{DataType, Schema, SchemaRef};
 use weir_dataflow::agg::{CallPlan, LAST_ROW};
 use weir_dataflow::key::KeyEncoder;
-use weir_dataflow::{Batch, Error, OpenContext, OperatorStates, Result, StateTable};
+use weir_dataflow::{Batch, Error, OpenContext, Result, StateTable};
 use weir_layout::tables::{self, Declare, Groups};
 use weir_proto::v1;
 use weir_proto::v1::group_aggregate::EmptyResult;
@@ -213,7 +213,7 @@ impl<const EVERY_CHANGE: bool> KeyedOperator for GroupAggregate<EVERY_CHANGE> {
         self.emit_partials(context)
     }
 
-    fn snapshot(&mut self, _: &mut OperatorStates, context: &mut Context<'_>) -> Result<()> {
+    fn flush(&mut self, context: &mut Context<'_>) -> Result<()> {
         self.emit_totals(self.spec.empty_result(), context)?;
         self.emit_partials(context)
     }

@@ -385,3 +385,17 @@ fn a_failing_retraction_of_a_row_that_was_not_held_is_an_error() {
     let pushed = job.cluster.subtasks[0].push(0, parse(&integers(2), "-D 1 0"));
     assert!(pushed.unwrap_err().is_fatal());
 }
+
+#[test]
+fn a_pair_is_cancelled_after_a_dead_letter_table_is_added_or_removed() {
+    for case in joins() {
+        for had_table in [false, true] {
+            let mut job = Job::start(&case, had_table);
+            job.push(0, &["+I 1 0".to_owned()]);
+            job.has_table = !had_table;
+            job.restart(2);
+            job.push(0, &["-D 1 0".to_owned()]);
+            assert_eq!(job.end().unwrap(), 0, "{}", case.name);
+        }
+    }
+}

@@ -25,6 +25,8 @@ pub struct Condition {
     /// For each column of all inputs, whether the expression reads it. The others have the type NULL in `schema`.
     used: Vec<bool>,
     schema: SchemaRef,
+    /// A failing pair is held and reported with all its columns, whether or not the job has a dead-letter table.
+    whole_schema: SchemaRef,
     failed: FailedRows,
 }
 
@@ -39,18 +41,15 @@ impl Condition {
         let joined = joined_schema(inputs);
         let expr = crate::calc::decode(expr, &joined)?;
         let columns = collect_columns(&expr);
-        let failed = FailedRows::new(info);
-        // A dead letter has the whole pair.
-        let is_used = |index| {
-            failed.diverts_final_rows() || columns.iter().any(|column| column.index() == index)
-        };
+        let is_used = |index| columns.iter().any(|column| column.index() == index);
         let used: Vec<bool> = (0..joined.fields().len()).map(is_used).collect();
         let schema = only_used(&joined, &used);
         Ok(Some(Self {
             expr,
             used,
             schema,
-            failed,
+            whole_schema: joined,
+            failed: FailedRows::new(info),
         }))
     }
 
@@ -182,15 +181,12 @@ impl Pairs {
         change
     }
 
-    /// Keeps the pairs that fulfil the condition.
-    pub fn test(&mut self, condition: &Condition, chunk: &Chunk, sides: &[Side]) -> Result<()> {
+    /// Decodes the `used` columns of the pairs. The others have the type NULL.
+    fn columns(&self, used: &[bool], chunk: &Chunk, sides: &[Side]) -> Result<Vec<ArrayRef>> {
         let count = self.members[0].len();
-        if count == 0 {
-            return Ok(());
-        }
         let mut columns: Vec<ArrayRef> = Vec::new();
         for (input, (members, side)) in self.members.iter().zip(sides).enumerate() {
-            let used = &condition.used[columns.len()..][..side.encoder.types().len()];
+            let used = &used[columns.len()..][..side.encoder.types().len()];
             if input != chunk.input {
                 let rows: Vec<&[u8]> = members.iter().map(|entry| side.row(*entry)).collect();
                 columns.extend(side.encoder.decode_only(&rows, used)?);
@@ -204,9 +200,24 @@ impl Pairs {
                 });
             }
         }
+        Ok(columns)
+    }
+
+    /// Keeps the pairs that fulfil the condition.
+    pub fn test(&mut self, condition: &Condition, chunk: &Chunk, sides: &[Side]) -> Result<()> {
+        let count = self.members[0].len();
+        if count == 0 {
+            return Ok(());
+        }
+        let columns = self.columns(&condition.used, chunk, sides)?;
         let joined = rows_of(&condition.schema, columns, count)?;
-        let change = |pair| self.change(pair, chunk, sides);
-        let mask = (condition.failed).test_changes(condition.expr.as_ref(), &joined, change)?;
+        let failed = &condition.failed;
+        let (mask, failures) = failed.try_changes(condition.expr.as_ref(), &joined)?;
+        if !failures.is_empty() {
+            let columns = self.columns(&vec![true; condition.used.len()], chunk, sides)?;
+            let whole = rows_of(&condition.whole_schema, columns, count)?;
+            failed.set_aside(&whole, &failures, |pair| self.change(pair, chunk, sides))?;
+        }
         for members in &mut self.members {
             let mut holds = mask.values().iter();
             members.retain(|_| holds.next() == Some(true));

@@ -238,6 +238,10 @@ impl Operator for PythonAggregate {
         self.inner.end_of_data(context)
     }
 
+    fn flush(&mut self, context: &mut Context<'_>) -> Result<()> {
+        self.inner.flush(context)
+    }
+
     fn snapshot(&mut self, id: CheckpointId, context: &mut Context<'_>) -> Result<SnapshotPart> {
         self.inner.snapshot(id, context)
     }

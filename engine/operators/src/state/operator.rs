@@ -84,7 +84,11 @@ pub trait KeyedOperator: Send + Sized + 'static {
         0
     }
 
-    /// Called at a barrier before the tables are frozen. Adds the state that belongs to no key.
+    fn flush(&mut self, _: &mut Context<'_>) -> Result<()> {
+        Ok(())
+    }
+
+    /// Called at a barrier after [`Self::flush`], before the tables are frozen. Adds the state that belongs to no key, and emits nothing.
     fn snapshot(&mut self, _: &mut OperatorStates, _: &mut Context<'_>) -> Result<()> {
         Ok(())
     }
@@ -511,12 +515,17 @@ impl<O: KeyedOperator> Operator for Keyed<O> {
         self.run(runtime, O::end_of_data)
     }
 
+    fn flush(&mut self, runtime: &mut Runtime<'_>) -> Result<()> {
+        self.run(runtime, O::flush)
+    }
+
     fn snapshot(&mut self, _: CheckpointId, runtime: &mut Runtime<'_>) -> Result<SnapshotPart> {
         let mut states = self.lists.clone();
         if let Some(time_ms) = self.event_time_ms {
             states.put_union(EVENT_TIME_LIST, time_ms.to_be_bytes());
         }
         self.call(runtime, |operator, context| {
+            operator.flush(context)?;
             operator.snapshot(&mut states, context)?;
             context.state.protocol.weights.put(&mut states);
             let mut tables = operator.tables();

@@ -142,10 +142,14 @@ impl KeyedOperator for Firing {
         self.fire_delayed(|_, _| true, context)
     }
 
-    fn snapshot(&mut self, states: &mut OperatorStates, context: &mut Context<'_>) -> Result<()> {
+    fn flush(&mut self, context: &mut Context<'_>) -> Result<()> {
+        self.fire_delayed(|_, _| true, context)
+    }
+
+    fn snapshot(&mut self, states: &mut OperatorStates, _: &mut Context<'_>) -> Result<()> {
         self.lateness
             .put(self.windows.progress.furthest_ms(), states);
-        self.fire_delayed(|_, _| true, context)
+        Ok(())
     }
 
     fn can_sleep(&self) -> bool {

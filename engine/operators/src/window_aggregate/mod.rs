@@ -18,7 +18,7 @@ use arrow::datatypes::{
     TimestampNanosecondType, TimestampSecondType,
 };
 use weir_dataflow::agg::SLICE_END;
-use weir_dataflow::{Batch, Error, OpenContext, OperatorStates, Result};
+use weir_dataflow::{Batch, Error, OpenContext, Result};
 use weir_layout::tables::{self, Declare, Groups};
 use weir_proto::v1;
 use weir_proto::v1::window_aggregate::Phase;
@@ -216,7 +216,7 @@ impl KeyedOperator for WindowAggregate {
         self.flush_local(context)
     }
 
-    fn snapshot(&mut self, _: &mut OperatorStates, context: &mut Context<'_>) -> Result<()> {
+    fn flush(&mut self, context: &mut Context<'_>) -> Result<()> {
         self.flush_local(context)
     }
 

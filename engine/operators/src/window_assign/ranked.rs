@@ -185,8 +185,12 @@ impl Operator for RankedAssigner {
         self.emit_all(context)
     }
 
+    fn flush(&mut self, context: &mut Context<'_>) -> Result<()> {
+        self.emit_all(context)
+    }
+
     fn snapshot(&mut self, _: CheckpointId, context: &mut Context<'_>) -> Result<SnapshotPart> {
-        self.emit_all(context).map(|()| SnapshotPart::default())
+        self.flush(context).map(|()| SnapshotPart::default())
     }
 }
 

@@ -10,7 +10,7 @@ use super::identity::meaning;
 use crate::rel::operator::{Node, NodeId};
 
 impl Lowering<'_> {
-    /// Follows the decision about `-U` rows.
+    /// This step must follow the decision about `-U` rows.
     pub(super) fn settle_holding(&mut self) {
         let has_history = histories(&self.nodes);
         let mut emits_upserts = Vec::with_capacity(self.nodes.len());
@@ -28,7 +28,7 @@ impl Lowering<'_> {
     }
 }
 
-/// For each node, whether its rows matter even after they are retracted: as a row of TO_CHANGELOG, or as a version in a temporal join.
+/// Returns for each node whether its rows matter even after they are retracted: as a row of TO_CHANGELOG, or as a version in a temporal join.
 fn histories(nodes: &[Node]) -> Vec<bool> {
     let mut has_history = vec![false; nodes.len()];
     for (id, node) in nodes.iter().enumerate().rev() {

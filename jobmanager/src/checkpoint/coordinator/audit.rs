@@ -1,4 +1,4 @@
-//! When the failing rows that operators hold get an [audit](v1::Audit), and what one audit passes on to the next.
+//! Schedules the [audits](v1::Audit) of the failing rows that operators hold, and passes the findings of each on to the next.
 
 use bytes::Bytes;
 use weir_proto::v1;

@@ -242,7 +242,7 @@ impl Chain {
         for index in 0..self.operators.len() {
             let mut head = self.head(now_ms);
             head.run(index, Call::Input, |operator, context| {
-                operator.tick(context)
+                operator.flush(context)
             })?;
             while self.has_more() {
                 self.emit_more(now_ms)?;

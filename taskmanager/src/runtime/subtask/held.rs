@@ -1,4 +1,4 @@
-//! When a subtask decides and stores the failing rows that its operators [hold](weir_dataflow::held).
+//! A subtask decides and stores the failing rows that its operators [hold](weir_dataflow::held) when a barrier arrives.
 
 use weir_dataflow::held::lifecycle::{self, Agreement};
 use weir_dataflow::{Barrier, Element, OperatorInfo, Result, SnapshotPart, SnapshotTarget};
@@ -27,7 +27,7 @@ impl Subtask {
         self.chain.each_info(call)
     }
 
-    /// Follows the snapshots of all operators, because these emit buffered rows, which can cancel held ones.
+    /// This call follows the snapshots of all operators, because these emit buffered rows, which can cancel held ones.
     pub(super) fn add_held_rows(
         &mut self,
         snapshots: &mut [OperatorSnapshot],
@@ -58,7 +58,7 @@ impl Subtask {
     pub(super) fn audit(&mut self, barrier: Barrier, alignment_ms: u64) -> Result<()> {
         let now_ms = self.clock.now_ms();
         self.barriers.record(barrier.checkpoint);
-        // What was emitted after the barrier that stops the job would be emitted again after the restore.
+        // Rows that follow the barrier that stops the job would be emitted again after the restore.
         if self.phase == Phase::Running && !self.barriers.has_stopped() {
             self.chain.flush(now_ms)?;
         }

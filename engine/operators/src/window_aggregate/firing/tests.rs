@@ -69,6 +69,19 @@ fn early_firing_without_a_delay_updates_at_once() {
 }
 
 #[test]
+fn an_audit_fires_delayed_rows_that_are_not_due() {
+    let firing = v1::WindowFiring {
+        early_delay_ms: Some(3_600_000),
+        ..Default::default()
+    };
+    run(firing, |cluster| {
+        assert!(push(cluster, 1, 1).is_empty());
+        cluster.subtasks[0].flush().unwrap();
+        assert_eq!(cluster.rows(), ["+I 1 1"]);
+    });
+}
+
+#[test]
 fn delayed_rows_fire_by_the_clock_at_a_snapshot_and_at_the_end_of_the_window() {
     let firing = v1::WindowFiring {
         early_delay_ms: Some(1000),
