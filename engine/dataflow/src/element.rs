@@ -48,6 +48,7 @@ pub struct Barrier {
     /// Its part in a handover to the next attempt, if it has one.
     pub role: BarrierRole,
     /// All sources before it had read their backlog, or had ended. Until then, it is an arbitrary cut through their rows.
+    /// A trigger that defers the errors of held rows makes it false from the start.
     pub is_caught_up: bool,
     /// If it is an [audit](weir_proto::v1::Audit), and no snapshot: the findings of the previous one.
     pub audit: Option<Arc<[Bytes]>>,

@@ -254,6 +254,9 @@ impl Coordinator {
             Purpose::Rescale => self.settings.rescales_unaligned,
             Purpose::Final | Purpose::Savepoint { .. } | Purpose::Stop { .. } => false,
         };
+        let is_stop = |purpose: &Purpose| matches!(purpose, Purpose::Stop { .. });
+        let defers_errors = matches!(pending.purpose, Purpose::AfterSavepoint { .. })
+            || self.wanted.iter().any(is_stop);
         self.out.push(Request::Trigger {
             id,
             kind: pending.purpose.kind(),
@@ -262,6 +265,7 @@ impl Coordinator {
             drain: pending.purpose.drains(),
             unaligned_after_ms: self.settings.unaligned_after_ms.filter(|_| may_overtake),
             begins_journals: matches!(pending.purpose, Purpose::Rescale | Purpose::Relocate),
+            defers_errors,
         });
     }
 

@@ -49,6 +49,7 @@ pub(super) async fn carry_out(
             drain,
             unaligned_after_ms,
             begins_journals,
+            defers_errors,
         } => {
             let trigger = v1::TriggerCheckpointRequest {
                 fence: Some(fence.clone()),
@@ -61,6 +62,7 @@ pub(super) async fn carry_out(
                 unaligned_after_ms,
                 begins_journals: begins_journals && Capabilities::of(graph).live_rescale,
                 audit: None,
+                defers_errors,
             };
             Ok(send_trigger(attempt, &trigger).await)
         }

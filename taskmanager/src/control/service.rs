@@ -166,7 +166,7 @@ impl TaskManagerControl for Node {
             target,
             stop_sources: request.stop_sources,
             drain: request.drain,
-            is_caught_up: false,
+            is_caught_up: !request.defers_errors,
             audit: request.audit.map(|audit| audit.findings.into()),
             role: if request.begins_journals {
                 BarrierRole::Journal

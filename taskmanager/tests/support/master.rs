@@ -286,6 +286,7 @@ impl Worker {
             drain: false,
             audit: None,
             begins_journals: false,
+            defers_errors: false,
             unaligned_after_ms,
         };
         self.client

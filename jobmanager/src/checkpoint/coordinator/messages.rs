@@ -134,6 +134,8 @@ pub enum Request {
         unaligned_after_ms: Option<u64>,
         /// A handover to the next attempt follows.
         begins_journals: bool,
+        /// The checkpoint accompanies a stop or a savepoint, which a held row must not fail.
+        defers_errors: bool,
     },
     /// Tell the task managers to pass the barrier of an audit.
     Audit {

@@ -609,3 +609,23 @@ fn an_audit_stores_nothing_and_passes_its_findings_to_the_next() {
     );
     assert_eq!(coordinator.failed, 0);
 }
+
+#[test]
+fn the_checkpoint_ahead_of_a_stop_decides_no_held_rows() {
+    for is_stopping in [false, true] {
+        let mut coordinator = coordinator(0);
+        coordinator.step(0, Event::Wanted(Purpose::Periodic));
+        if is_stopping {
+            let stop = Purpose::Stop {
+                base: String::new(),
+                drain: false,
+            };
+            coordinator.step(0, Event::Wanted(stop));
+        }
+        let requests = coordinator.step(1, Event::Allocated(Ok(1)));
+        assert!(
+            matches!(requests[..], [Request::Trigger { defers_errors, .. }] if defers_errors == is_stopping),
+            "{requests:?}"
+        );
+    }
+}

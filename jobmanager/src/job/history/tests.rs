@@ -14,6 +14,7 @@ fn trigger(history: &mut Checkpoints, id: u64) {
         drain: false,
         unaligned_after_ms: None,
         begins_journals: false,
+        defers_errors: false,
     };
     assert_eq!(history.trigger(&request, &two_vertices(2), 1000), Some(id));
 }

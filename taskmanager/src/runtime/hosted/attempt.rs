@@ -107,7 +107,7 @@ impl HostedAttempt {
             self.tell_coordinators(ToAttempt::Trigger(id));
             // A source in the JVM does not say when it has read its backlog.
             let barrier = Barrier {
-                is_caught_up: !self.parts.is_bounded,
+                is_caught_up: barrier.is_caught_up && !self.parts.is_bounded,
                 ..barrier.clone()
             };
             for subtask in self.subtasks() {

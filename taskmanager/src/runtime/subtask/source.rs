@@ -124,7 +124,7 @@ impl Subtask {
                     break;
                 }
                 let has_read_backlog = source.operator.has_caught_up();
-                barrier.is_caught_up =
+                barrier.is_caught_up &=
                     self.watermark == i64::MAX || (has_read_backlog && !self.is_loading());
                 let stops = barrier.stop_sources;
                 self.snapshot(barrier, 0, false)?;

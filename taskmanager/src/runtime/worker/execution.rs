@@ -109,6 +109,7 @@ impl Execution for WorkerExecution {
             unaligned_after_ms: None,
             begins_journals: barrier.role == BarrierRole::Journal,
             drain: barrier.drain,
+            defers_errors: !barrier.is_caught_up,
             audit: barrier.audit.map(|findings| v1::Audit {
                 findings: findings.to_vec(),
             }),
