@@ -188,9 +188,7 @@ impl<'a> Inputs<'a> {
         Ok(operand.and_then(as_input_ref).filter(|at| {
             matches!(
                 (&self.right.columns[*at].field.logical_type, &wider),
-                (T::TinyInt | T::SmallInt, T::Float | T::Double)
-                    | (T::Int | T::Float, T::Double)
-                    | (T::Date, T::Timestamp(_))
+                (T::TinyInt | T::SmallInt, T::Float | T::Double) | (T::Int | T::Float, T::Double)
             )
         }))
     }
