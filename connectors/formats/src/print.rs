@@ -29,7 +29,7 @@ pub(crate) fn base64(out: &mut Vec<u8>, bytes: &[u8]) {
     let _ = BASE64.encode_slice(bytes, &mut out[start..]);
 }
 
-/// In the canonical form.
+/// Appends the canonical text.
 pub fn uuid(out: &mut Vec<u8>, value: uuids::Value) {
     // Writing to a vector cannot fail.
     let _ = write!(out, "{}", uuids::text(value));

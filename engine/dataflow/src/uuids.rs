@@ -12,7 +12,7 @@ use uuid::Uuid;
 
 /// The bytes of a value.
 pub const BYTES: usize = 16;
-/// The same, as Arrow's types state it.
+/// Arrow's types state the size as an `i32`.
 pub const WIDTH: i32 = BYTES as i32;
 
 /// One value.

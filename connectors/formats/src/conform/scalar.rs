@@ -119,7 +119,7 @@ fn by_types(array: &ArrayRef, to: &DataType, rules: Rules) -> Converted {
         _ if from == to => Ok(Arc::clone(array)),
         _ if to.is_nested() => Err(Failure::Type),
         _ if from.is_string() => parsed(&cast(array, &Utf8)?, to, rules),
-        // Only on the side of the table does this layout mean UUID. In a file it can be any 16 bytes.
+        // This layout is a UUID only in a table. A file can have any 16 bytes in it.
         (FixedSizeBinary(uuids::WIDTH), Utf8) if rules.purpose == Purpose::Write => {
             let values = uuids::iter(array.as_ref());
             let texts = values.map(|value| Some(uuids::text(value?).to_string()));

@@ -22,7 +22,7 @@ pub fn annotated_schema(
     Ok(SchemaDescriptor::new(root))
 }
 
-/// Of the SQL types, only UUID and the largest decimals take 16 bytes, and decimals are already annotated.
+/// Only UUIDs and the largest decimals take 16 bytes, and decimals are already annotated.
 pub(super) fn uuid_annotation(node: &Type) -> Option<LogicalType> {
     match node {
         Type::PrimitiveType {
