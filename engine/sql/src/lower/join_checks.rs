@@ -100,7 +100,7 @@ fn semi_join(join: &Join, input: usize, failing: RelRef, failed_key: Option<usiz
         kind: JoinKind::Semi,
         shape: join.shape.clone(),
         left: failing,
-        right: partners.over(other.clone()),
+        right: partners.over(with_failing_rows(other)),
         left_keys: keys.iter().map(|at| own_keys[*at]).collect(),
         right_keys,
         null_safe: keys.iter().map(|at| join.null_safe[*at]).collect(),
@@ -108,6 +108,20 @@ fn semi_join(join: &Join, input: usize, failing: RelRef, failed_key: Option<usiz
         state_ttl_ms,
     };
     Rel::new(RelOp::Join(semi), columns, None)
+}
+
+/// An input with the rows that it sets aside. They are partners too, or failures on both inputs would hide each other.
+fn with_failing_rows(rel: &RelRef) -> RelRef {
+    let RelOp::Calc(input, Some(filter), projection) = &rel.op else {
+        return rel.clone();
+    };
+    let mut conditions = conjuncts(filter);
+    if conditions.iter().all(|it| guard::as_beside(it).is_none()) {
+        return rel.clone();
+    }
+    conditions.retain(|it| guard::as_beside(it).is_none());
+    let calc = RelOp::Calc(input.clone(), conjunction(conditions), projection.clone());
+    Rel::new(calc, rel.columns.clone(), None)
 }
 
 /// The rows of a projection that pass `conditions` and on which one of the `values` fails, with the message in a last column.
