@@ -120,7 +120,7 @@ pub struct Column {
     pub(crate) indexes: AHashMap<String, usize>,
     /// A VARIANT, whose values are rows with the JSON text as their only field.
     is_variant: bool,
-    /// Of a time or timestamp: the fractional digits of its type.
+    /// The number of fractional digits in the type of a time or timestamp.
     pub(crate) time_digits: u8,
     /// A record must have the field, although its value can be NULL.
     pub(crate) is_required: bool,

@@ -132,7 +132,7 @@ mod tests {
 
     #[test]
     fn a_cut_value_is_printed_without_its_last_digits() {
-        // These steps give all last digits, before and after 1970.
+        // The counts end in every digit, and lie before and after 1970.
         let counts = (-500..500).map(|step: i64| step * 987_654_321_987);
         let counts: ArrayRef = Arc::new(Int64Array::from_iter_values(counts));
         let millis: ArrayRef = Arc::new(Int32Array::from_iter_values(
@@ -147,7 +147,8 @@ mod tests {
                 let column = cast(counts, field.data_type()).unwrap();
                 let result = cut(&column, &field).unwrap();
                 for row in 0..column.len() {
-                    let (whole, dropped) = (printed(&column, row), 9 - usize::from(precision));
+                    let whole = printed(&column, row);
+                    let dropped = 9 - usize::from(precision);
                     let expected = whole[..whole.len() - dropped].to_owned() + &"0".repeat(dropped);
                     assert_eq!(printed(&result, row), expected, "{field}");
                 }

@@ -116,7 +116,7 @@ pub(crate) struct Matching {
     pub has_graph: bool,
     /// A release before 0.4.0 has planned the job that wrote it.
     pub is_before_0_4: bool,
-    /// It has a graph, which a release before 0.5.0 has planned.
+    /// The snapshot has a graph that a release before 0.5.0 planned.
     pub is_before_0_5: bool,
     /// See `Unnest.retracts_null_rows`.
     pub may_lack_null_rows: bool,

@@ -82,7 +82,7 @@ pub(crate) struct Casting {
     pub legacy: bool,
     /// A string is measured even if its declared length fits.
     pub measures: bool,
-    /// See [`crate::functions::Function::reading_iso`].
+    /// Strings are read by the rules of 0.5.0, which include ISO 8601. Calls in earlier plans lack this mark.
     pub reads_iso: bool,
 }
 
@@ -332,17 +332,21 @@ impl Casting {
         } else if self.excess != Excess::Cut && Self::EXPLICIT.cast(value, from, to).is_ok() {
             exec_err!("{failure} without losing digits; write a CAST to drop them")
         } else {
-            let wrapping = if is_integer(from) && is_integer(to) {
+            let remedy = if is_integer(from) && is_integer(to) {
                 format!(
                     ". To compute a hash, write a CAST and set '{}' to 'WRAP'",
                     INTEGER_OVERFLOW.key
                 )
+            } else if matches!(to, T::Decimal(38, 1..)) && !is_text(from) {
+                ". If this is the common type of several values, as in CASE, COALESCE or UNION, \
+                 CAST those with most fractional digits to a smaller scale"
+                    .to_owned()
             } else {
                 String::new()
             };
             exec_err!(
                 "{failure}: the value is out of range; use a type that holds it, or TRY_CAST to \
-                 get NULL{wrapping}"
+                 get NULL{remedy}"
             )
         }
     }

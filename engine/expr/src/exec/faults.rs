@@ -10,7 +10,7 @@ use super::{Expr, Kind, Node, function_name};
 use crate::coerce::types::Arithmetic;
 use crate::functions::Function;
 
-/// What is wrong with a decoded expression, as a clause.
+/// Describes a known fault of a decoded expression, as a clause.
 pub fn stored_fault(expr: &Expr, input: &Schema) -> Option<String> {
     parts(expr).find_map(|part| {
         let node = part.downcast_ref::<Node>()?;

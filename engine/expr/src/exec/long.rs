@@ -218,7 +218,7 @@ impl Numbers {
 }
 
 impl Long {
-    /// With [`BEYOND`] or its negative for each value that does not fit.
+    /// Converts the values to 128 bits. A value that does not fit becomes [`BEYOND`] or its negative.
     fn saturated(&self, data_type: &DataType) -> Decimal128Array {
         let limit = BigInt::from(BEYOND);
         let bounded =

@@ -34,7 +34,7 @@ pub(crate) struct Call {
     pub sequence: super::Sequence,
     /// The planner is checking the constants.
     pub is_dry_run: bool,
-    /// See [`super::Function::reading_iso`].
+    /// Strings are read by the rules of 0.5.0, which include ISO 8601. Calls in earlier plans lack this mark.
     pub reads_iso: bool,
 }
 

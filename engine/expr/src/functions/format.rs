@@ -48,7 +48,8 @@ pub(super) fn functions() -> Vec<Function> {
             .optional(1)
             .parsing(&[1]),
         Function::new("__read_timestamp", ONE_OR_TWO, T::Timestamp(3), |call| {
-            let (text, pattern) = (call.text(0)?, compile(call.literal(1)?, READ_START)?);
+            let text = call.text(0)?;
+            let pattern = compile(call.literal(1)?, READ_START)?;
             let pattern = for_call(pattern, call.reads_iso);
             try_points(call, |row| {
                 Some(Ok(read_start(text.get(row)?, &pattern)?.point))
@@ -195,7 +196,8 @@ fn read_start(text: &str, pattern: &Pattern) -> Option<Reading> {
 
 /// The day as it is written, whatever offset the text has. For the plan of an earlier release, it is that in UTC.
 fn to_date(call: &Call) -> Result<ArrayRef> {
-    let (text, patterns) = (call.text(0)?, patterns(call, READ_START)?);
+    let text = call.text(0)?;
+    let patterns = patterns(call, READ_START)?;
     try_numbers::<Date32Type>(call.rows, |row| {
         let text = text.get(row)?;
         patterns.with(row, |pattern| {
@@ -215,7 +217,8 @@ fn to_date(call: &Call) -> Result<ArrayRef> {
 
 /// The time as it is written, whatever offset the text has.
 fn to_timestamp(call: &Call) -> Result<ArrayRef> {
-    let (text, patterns) = (call.text(0)?, patterns(call, READ)?);
+    let text = call.text(0)?;
+    let patterns = patterns(call, READ)?;
     try_points(call, |row| {
         let text = text.get(row)?;
         patterns.with(row, |pattern| {
@@ -336,7 +339,9 @@ fn text_to_ltz(call: &Call) -> Result<ArrayRef> {
             "TO_TIMESTAMP_LTZ of a string takes a pattern; CAST a Unix time to BIGINT"
         );
     }
-    let (text, patterns, zones) = (call.text(0)?, patterns(call, READ)?, zones(call, 2)?);
+    let text = call.text(0)?;
+    let patterns = patterns(call, READ)?;
+    let zones = zones(call, 2)?;
     // The type has the digits of a constant pattern, and a text of the default form can have more.
     let digits = call.optional_text(1)?.and_then(|pattern| pattern.literal());
     let digits = ltz_precision(digits.unwrap_or(""));
@@ -379,7 +384,9 @@ fn unix_timestamp(call: &Call) -> Result<ArrayRef> {
         let seconds = super::clock::now_ms().div_euclid(1000);
         return numbers::<Int64Type>(call.rows, |_| Some(seconds));
     }
-    let (text, patterns, zones) = (call.text(0)?, patterns(call, READ_START)?, zones(call, 2)?);
+    let text = call.text(0)?;
+    let patterns = patterns(call, READ_START)?;
+    let zones = zones(call, 2)?;
     try_numbers::<Int64Type>(call.rows, |row| {
         let text = text.get(row)?;
         zones.with(row, |zone| {

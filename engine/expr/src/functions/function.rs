@@ -37,7 +37,7 @@ pub struct Function {
     /// See [`Self::parsing`].
     pub(super) parsed: Option<&'static [usize]>,
     fallible: bool,
-    /// See [`Self::reading_iso`].
+    /// The call has the mark that [`Self::reading_iso`] sets.
     pub(crate) reads_iso: bool,
     signature: Signature,
     kernel: Kernel,
@@ -285,7 +285,7 @@ impl Function {
         self.fallible || parsed.any(varies)
     }
 
-    /// See [`Self::parsing`].
+    /// Whether the kernel checks its constants, as [`Self::parsing`] declares.
     pub(crate) fn parses(&self) -> bool {
         self.parsed.is_some()
     }

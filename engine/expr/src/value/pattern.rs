@@ -68,9 +68,9 @@ pub(crate) enum Dialect {
 pub(crate) struct Pattern {
     pub(super) items: Vec<Item>,
     pub(super) fixed: Option<FixedLayout>,
-    /// It is [`DEFAULT`], which also reads ISO 8601.
+    /// The pattern is [`DEFAULT`], which also reads ISO 8601.
     pub is_default: bool,
-    /// See [`crate::functions::Function::reading_iso`].
+    /// Strings are read by the rules of 0.5.0, which include ISO 8601. Calls in earlier plans lack this mark.
     pub reads_iso: bool,
     /// How it breaks the rule of `pattern_rule.rs`.
     pub ambiguity: Option<PatternError>,

@@ -26,7 +26,7 @@ pub(crate) struct Reading {
 }
 
 impl Reading {
-    /// Of a text that names its zone.
+    /// The reading of a text that names its zone.
     pub(super) fn in_zone(point: Point, zone: Zone) -> Self {
         Self {
             offset: Some(point.millis() - zone.instant(point).millis()),

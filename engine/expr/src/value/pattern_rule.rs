@@ -7,7 +7,7 @@ use std::fmt;
 
 use super::pattern::{Dialect, Item};
 
-/// What is done with a pattern, and by which class of Java.
+/// Says whether a pattern parses or formats, and which class of Java it follows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) enum Usage {
     Read(Dialect),
@@ -43,7 +43,7 @@ pub enum PatternError {
 
 const USUAL: &str = "the usual letters are 'yyyy-MM-dd HH:mm:ss.SSS'";
 
-/// In ascending order of size.
+/// The units of time, in ascending order of size.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Unit {
     Fraction,
@@ -89,7 +89,7 @@ struct Field {
     unit: Unit,
     /// `None` for a year.
     within: Option<Unit>,
-    /// It is a word, such as "Monday", which nobody takes for another field.
+    /// The field is a word, such as "Monday", which nobody takes for another field.
     is_name: bool,
 }
 
@@ -240,7 +240,8 @@ fn counts_within(fields: &[Field], unit: Unit, larger: Unit) -> bool {
 /// A number that stands several times needs the unit that it counts within as often, or directly in front of it.
 fn check_repetitions(fields: &[Field]) -> Result<(), PatternError> {
     for pair in fields.windows(2) {
-        let (before, field) = (pair[0], pair[1]);
+        let before = pair[0];
+        let field = pair[1];
         let Some(within) = field.within.filter(|_| !field.is_name) else {
             continue;
         };

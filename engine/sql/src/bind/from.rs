@@ -384,7 +384,7 @@ pub(super) fn check_time_column(
 /// Each row with the window it belongs to, once for each window.
 pub(super) fn assign(input: RelRef, window: Window) -> RelRef {
     let width = input.columns.len();
-    // It is the window's last millisecond, whatever precision the rows' time has.
+    // `window_time` is the window's last millisecond, whatever precision the rows' time has.
     let time_type = match &input.columns[window.time_column].field.logical_type {
         LogicalType::Timestamp(0..3) => LogicalType::Timestamp(3),
         LogicalType::TimestampLtz(0..3) => LogicalType::TimestampLtz(3),
