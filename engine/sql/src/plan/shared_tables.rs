@@ -33,7 +33,8 @@ pub(super) fn combine(context: &PlanContext<'_>, sinks: Vec<SinkPlan>) -> Result
         let Some(writer) = writer else { continue };
         budget::spend(later)?;
         for earlier in 0..later {
-            let (old, new) = (firsts[earlier], firsts[later]);
+            let old = firsts[earlier];
+            let new = firsts[later];
             let other = writers[earlier].as_ref().filter(|_| old != new);
             if other.is_some_and(|other| writer.races_with(other, context)) {
                 let joined = firsts.iter_mut().filter(|first| **first == old.max(new));
@@ -72,7 +73,8 @@ impl<'a> Writer<'a> {
     }
 
     fn races_with(&self, other: &Self, context: &PlanContext<'_>) -> bool {
-        let (ours, theirs) = (self.plan, other.plan);
+        let ours = self.plan;
+        let theirs = other.plan;
         let differ = |(ours, theirs): (&Option<ScalarValue>, &Option<ScalarValue>)| {
             ours.as_ref()
                 .zip(theirs.as_ref())
@@ -157,7 +159,8 @@ fn as_one(context: &PlanContext<'_>, group: Vec<SinkPlan>) -> Result<Option<Sink
 
 /// The rows of an INSERT with one for each key, and with retractions that repeat them.
 fn exact_changes(context: &PlanContext<'_>, plan: &SinkPlan) -> Result<RelRef> {
-    let (rel, key) = (&plan.rel, &plan.primary_key);
+    let rel = &plan.rel;
+    let key = &plan.primary_key;
     if !rel.updating && !keys::is_unique_on(rel, key) {
         return one_a_key(context, rel, key, LAST_ROW);
     }
