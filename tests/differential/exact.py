@@ -10,7 +10,7 @@ DuckDB computes each of them exactly, so neither its types nor the order in whic
 
 import dataclasses
 
-from tree import Node, dialects
+from tree import Node, dialects, sql
 
 BITS = {"TINYINT": 8, "SMALLINT": 16, "INT": 32, "BIGINT": 64}
 FAILURE = "a value fails"
@@ -54,6 +54,11 @@ def cast_to_decimal(value: Node, digits: int) -> Node:
 def narrowed(value: Node, kind: str) -> Node:
     """Marks a place where Weir may keep a result in that type. It need not fail there if it returns the exact value."""
     return dialects("{0}", f"narrowed({{0}}, {bounds(kind)})", value)
+
+
+def shown(total: Node) -> Node:
+    """A column of a result must fit its type, and a sum has the type of its argument."""
+    return sql("CAST(", total, " AS DECIMAL(38, 2))")
 
 
 def wide(template: str, *operands: Node) -> Node:

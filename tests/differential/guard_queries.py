@@ -138,7 +138,7 @@ class GuardQueries(Draws):
             *[sql("SELECT x.id FROM ", rows, " WHERE ", self.condition(), self.sometimes(0.3, " AND x.id > 1"))] * 3,
             sql("SELECT x.id FROM ", rows, " WHERE ", value, f" {self.pick('IN', 'NOT IN')} (SELECT z.k FROM {other})"),
             sql("SELECT x.id FROM ", rows, f" WHERE {self.pick('', 'NOT ')}EXISTS (SELECT 1 FROM {other} WHERE z.n = ", value, ")"),
-            sql(f"SELECT x.k, {function}(", value, ") AS o FROM ", rows, " GROUP BY x.k"),
+            sql("SELECT x.k, ", exact.shown(sql(f"{function}(", value, ")")), " AS o FROM ", rows, " GROUP BY x.k"),
             sql("SELECT o, COUNT(*) AS n FROM (SELECT ", value, " AS o FROM ", rows, ") GROUP BY o", self.sometimes(0.5, " HAVING o > 1")),
             sql("SELECT x.id, z.id AS z_id FROM ", rows, f" {self.pick(*JOINS)} {other} ON ", value, f" {self.pick('=', '=', '<')} z.n"),
             sql("SELECT x.id FROM ", rows, " ORDER BY ", value, ", x.id LIMIT 3"),
@@ -177,7 +177,7 @@ class GuardQueries(Draws):
         def call() -> Node:
             function = self.pick("SUM", "MIN", "MAX")
             by_filter = exact.filtered(function, self.value(), self.row_guard())
-            return self.pick(by_filter, by_filter, sql(f"{function}(CASE WHEN ", self.row_guard(), " THEN ", self.value(), " END)"))
+            return exact.shown(self.pick(by_filter, by_filter, sql(f"{function}(CASE WHEN ", self.row_guard(), " THEN ", self.value(), " END)")))
 
         key = self.pick("x.k", "x.kind", "MOD(x.id, 2)")
         values = sql("COUNT(*) AS n, ", call(), " AS o", self.sometimes(0.5, ", ", call(), " AS q"), f" FROM {self.table()} AS x")
@@ -214,7 +214,7 @@ class GuardQueries(Draws):
         counted = sql("(SELECT COUNT(*)", rows, exact.both(correlation, self.condition()), ")")
         scalar = self.pick(aggregated, counted)
         return self.pick(
-            sql("SELECT y.id, ", scalar, " AS o", keys),
+            sql("SELECT y.id, ", exact.shown(scalar), " AS o", keys),
             sql("SELECT y.id", keys, " WHERE ", self.compared(scalar, 1, 2)),
             sql("SELECT y.id", keys, f" WHERE y.n {self.pick('IN', 'NOT IN')} (SELECT x.den", rows, exact.both(correlation, self.condition()), ")"),
         )

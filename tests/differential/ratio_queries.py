@@ -52,7 +52,7 @@ class RatioQueries(Draws):
         values = sql(f"SELECT {key} AS k, ", value, " AS o", source)
         other = self.pick(
             sql("SELECT k FROM (", values, ") WHERE ", self.compared(sql("o"), 0, 1, 20)),
-            sql(f"SELECT {self.pick('SUM', 'MAX', 'MIN')}(o) AS o, COUNT(*) AS n FROM (", values, ")"),
+            sql("SELECT ", exact.shown(sql(self.pick("SUM(o)", "MAX(o)", "MIN(o)"))), " AS o, COUNT(*) AS n FROM (", values, ")"),
             sql("SELECT o, COUNT(*) AS n FROM (", values, ") GROUP BY o"),
             sql("SELECT k, o FROM (", values, ") ORDER BY o DESC, k LIMIT 2"),
             sql("SELECT v.k, h.id FROM (", values, f") AS v {self.pick(*JOINS)} shops AS h ON v.o {self.pick('=', '>')} h.id"),
