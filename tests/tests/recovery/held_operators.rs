@@ -57,13 +57,17 @@ impl Stopped {
         std::fs::write(directory.join("u.json"), plain.concat()).unwrap();
         let changes = partners.map(|row| format!("{}\n", json!({"op": "c", "after": row})));
         std::fs::write(directory.join("d.json"), changes.concat()).unwrap();
-        deliver(directory, "c", "after", &[1, 1, 2, 2]);
 
-        // No checkpoint decides the rows, and a savepoint only stores them.
+        // The rows follow the job's only checkpoint, which would decide them. A savepoint only stores them.
         let settings = "SET 'execution.checkpointing.interval' = '1 h';";
         let script = script(directory, settings, &failing_statements());
         let job = cluster.submit(&script, &["--parallelism", "2"]).unwrap();
-        cluster.wait_for_state(&job, "RUNNING", WAIT).unwrap();
+        eventually("the first checkpoint is complete", WAIT, || {
+            let status = cluster.status(&job).ok()?;
+            status["checkpoints"].get(0).map(drop)
+        })
+        .unwrap();
+        deliver(directory, "c", "after", &[1, 1, 2, 2]);
         eventually("every operator holds rows", WAIT, || {
             let savepoint = cluster.call("savepoint", &[&job]).unwrap();
             (holders(&savepoint).len() == HOLDERS.len()).then_some(())
@@ -113,8 +117,9 @@ fn deliver(directory: &Path, operation: &str, side: &str, keys: &[i32]) {
         let row = json!({"k": k, "v": 0, "w": i64::MAX, "ts": "2024-01-01 00:00:05"});
         format!("{}\n", json!({"op": operation, (side): row}))
     };
-    let path = directory.join(format!("input/{operation}.json"));
-    std::fs::write(path, String::from_iter(keys.iter().map(event))).unwrap();
+    let draft = directory.join("draft");
+    std::fs::write(&draft, String::from_iter(keys.iter().map(event))).unwrap();
+    std::fs::rename(draft, directory.join(format!("input/{operation}.json"))).unwrap();
 }
 
 /// Returns the UIDs of the operators that hold rows.

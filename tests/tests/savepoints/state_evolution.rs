@@ -152,14 +152,11 @@ fn what_does_not_fit_is_refused_by_name() {
         ),
         (
             "updating-aggregate",
-            &[
-                ("price INT", "price SMALLINT"),
-                ("best INT", "best SMALLINT"),
-            ],
+            &[("price INT", "price DOUBLE"), ("best INT", "best DOUBLE")],
             &[
                 "'GroupAggregate'",
                 "'MAX(total)'",
-                "changed from INT to SMALLINT",
+                "changed from INT to DOUBLE",
             ],
         ),
         (
