@@ -64,7 +64,7 @@ impl Unkeyed<'_> {
         // A number beyond the range of its partners equals none of them.
         let other = 1 - input;
         if key.is_early
-            && has_exact_value(without_narrowing(&value))
+            && has_exact_value(without_narrowing(without_sizing(&value)))
             && !can_fail(key.of(other), &self.inputs[other].columns)
         {
             return or_null(value, None);
