@@ -156,7 +156,7 @@ fn what_does_not_fit_is_refused_by_name() {
             &[
                 "'GroupAggregate'",
                 "'MAX(total)'",
-                "changed from INT to DOUBLE",
+                "changed from BIGINT to DOUBLE",
             ],
         ),
         (
